@@ -3,12 +3,14 @@
 //! An introduction is a header of the connection request or its response, so older versions ignore
 //! it. A probe is such a request without a handshake.
 
-use crate::limits::{PEER_CONNECT, PROBE_HOLD};
+use crate::level::LEVEL_HEADER;
+use crate::limits::{OTHER_SERVICE_PAUSE, PEER_CONNECT, PROBE_HOLD};
 use crate::{Peers, handshake, lock};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::node::NodeInput;
+use raftwerk_net::client::ClientError;
 use raftwerk_net::client::connect::ConnectTimeouts;
 use raftwerk_node::admission::{Dialer, Introduction, Meeting, PROBE_INTERVAL, Side};
 use raftwerk_wire::frame::PeerHello;
@@ -16,8 +18,9 @@ use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_util::io::InspectReader;
 
 /// The introduction, as JSON.
 const HEADER: &str = "raftwerk-introduction";
@@ -27,6 +30,9 @@ pub(crate) const LEADER_HEADER: &str = "raftwerk-leads";
 
 /// How release 0.6.0 claims the address of a member.
 const KNOWN_MEMBER_HEADER: &str = "raftwerk-known-member";
+
+/// The length of a response up to the first digit of its status.
+const STATUS_PREFIX_BYTES: usize = "HTTP/1.1 5".len();
 
 pub(crate) fn unix_seconds() -> u64 {
     unix_millis() / 1_000
@@ -148,15 +154,26 @@ pub(crate) async fn probe_former_members(peers: &Peers) {
         probes.retain(|(url, _)| busy_urls.insert(url.clone()));
         for (url, introduction) in probes {
             running.push(async move {
-                probe(peers, &url, &introduction).await;
+                if probe(peers, &url, &introduction).await == Some(Responder::OtherService) {
+                    sleep(OTHER_SERVICE_PAUSE).await;
+                }
                 url
             });
         }
     }
 }
 
-/// Sends one probe, and waits until the receiver closes it. Failure is the normal case.
-async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<()> {
+/// What has responded to a probe.
+#[derive(Debug, PartialEq, Eq)]
+enum Responder {
+    Node,
+    /// It occupies the address, so no wiped node can serve there until it has gone.
+    OtherService,
+}
+
+/// Sends one probe, and waits until a node closes it. Returns `None` in the normal case: nothing
+/// listens, or only a proxy or a starting node, so that a node may serve there at any moment.
+async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<Responder> {
     let mut url = PeerUrl::parse(url).ok()?;
     url.tls |= peers.requires_tls();
     let timeouts = ConnectTimeouts {
@@ -167,11 +184,64 @@ async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<
         .into_client_request()
         .ok()?;
     write(introduction, request.headers_mut());
-    let connect = async {
-        let stream = peers.client.dial(&url, timeouts).await.ok()?;
-        tokio_tungstenite::client_async(request, stream).await.ok()
+    let deadline = Instant::now() + PEER_CONNECT;
+    let dial = peers.client.dial(&url, timeouts);
+    let stream = match timeout_at(deadline, dial).await.ok()? {
+        Ok(stream) => stream,
+        // The TLS handshake was rejected, not merely interrupted.
+        Err(ClientError::Invalid(_)) => return Some(Responder::OtherService),
+        Err(_) => return None,
     };
-    let (mut socket, response) = timeout(PEER_CONNECT, connect).await.ok()??;
-    handle_response(peers, introduction.clone(), response.headers());
-    timeout(PROBE_HOLD, socket.next()).await.ok().map(drop)
+    // The WebSocket library does not report the status of an HTTP/1.0 response.
+    let mut received = Vec::new();
+    let stream = InspectReader::new(stream, |bytes: &[u8]| {
+        received.extend(bytes.iter().take(STATUS_PREFIX_BYTES - received.len()));
+    });
+    let upgrade = tokio_tungstenite::client_async(request, stream);
+    if let Ok((mut socket, response)) = timeout_at(deadline, upgrade).await.ok()?
+        && response.headers().contains_key(LEVEL_HEADER)
+    {
+        handle_response(peers, introduction.clone(), response.headers());
+        let _ = timeout(PROBE_HOLD, socket.next()).await;
+        return Some(Responder::Node);
+    }
+    // A proxy whose node is down responds with 5xx, or closes the connection without a response.
+    let is_server_error = received.starts_with(b"HTTP/") && received.ends_with(b" 5");
+    (!received.is_empty() && !is_server_error).then_some(Responder::OtherService)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn only_another_service_slows_probes() {
+        let peers = &crate::snapshot_transfer::tests::harness().peers;
+        let other = || Some(Responder::OtherService);
+        for (response, expected) in [
+            ("HTTP/1.1 404 Not Found\r\n\r\n", other()),
+            ("HTTP/1.1 200 OK\r\n\r\n", other()),
+            ("HTTP/1.0 404 Not Found\r\n\r\n", other()),
+            ("SSH-2.0-server\r\n", other()),
+            ("HTTP/1.1 502 Bad Gateway\r\n\r\n", None),
+            ("HTTP/1.0 503 Service Unavailable\r\n\r\n", None),
+            ("", None),
+        ] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}", listener.local_addr().unwrap());
+            let serve = async {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                let mut request = Vec::new();
+                while !request.ends_with(b"\r\n\r\n") {
+                    request.push(stream.read_u8().await.unwrap());
+                }
+                stream.write_all(response.as_bytes()).await.unwrap();
+            };
+            let introduction = Introduction::default();
+            let (responder, ()) = tokio::join!(probe(peers, &url, &introduction), serve);
+            assert_eq!(responder, expected, "{response}");
+        }
+    }
 }

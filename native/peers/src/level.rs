@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use tracing::{Span, info};
 
 /// The header that contains the level.
-const LEVEL_HEADER: &str = "raftwerk-level";
+pub(crate) const LEVEL_HEADER: &str = "raftwerk-level";
 
 /// Sent only while authentication is enabled, with the revision of the cluster's settings. A new or
 /// lagging node thus learns that it must reject unauthenticated requests, before its log says so.

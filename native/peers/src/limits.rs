@@ -31,6 +31,9 @@ pub const PEER_CONNECT: Duration = Duration::from_millis(1_000);
 /// copy costs its original few TLS handshakes, and a new process is still probed at once.
 pub(crate) const PROBE_HOLD: Duration = Duration::from_secs(5);
 
+/// The pause between probes while another service has a former member's address.
+pub(crate) const OTHER_SERVICE_PAUSE: Duration = Duration::from_secs(5);
+
 /// The retry delay after a peer has rejected this node.
 pub(crate) const PEER_REJECTED_BACKOFF: Duration = Duration::from_millis(1_000);
 
