@@ -114,6 +114,8 @@ struct Resolver {
 struct Host {
     /// The result of the last successful lookup, in order of preference.
     addresses: Vec<IpAddr>,
+    /// The latest attempt to connect has succeeded.
+    was_reached: bool,
     /// Receives the result of the lookup in progress.
     running: Option<watch::Receiver<Option<Lookup>>>,
 }
@@ -169,7 +171,11 @@ impl Resolver {
         time_limit: Duration,
     ) -> Result<TcpStream, ConnectError> {
         let candidates = addresses.iter().map(|ip| SocketAddr::new(*ip, port));
-        let stream = race(&candidates.collect::<Vec<_>>(), time_limit).await?;
+        let stream = race(&candidates.collect::<Vec<_>>(), time_limit).await;
+        if let Some(host) = self.lock().get_mut(host) {
+            host.was_reached = stream.is_ok();
+        }
+        let stream = stream?;
         if let Ok(address) = stream.peer_addr() {
             // Moving all other addresses to the back puts this one first.
             self.demote(host, |ip| *ip != address.ip());
@@ -203,8 +209,14 @@ impl Resolver {
         if hosts.values().filter(|host| host.running.is_some()).count() >= MAX_LOOKUPS {
             return Err(ConnectError::TooManyLookups);
         }
-        // When the cache is full, forget every host that has no lookup in progress.
-        if hosts.len() >= MAX_CACHED_NAMES && !hosts.contains_key(host) {
+        // Unreachable hosts go first, because a permanent peer needs its entry in a DNS outage.
+        let is_full = |hosts: &BTreeMap<String, Host>| {
+            hosts.len() >= MAX_CACHED_NAMES && !hosts.contains_key(host)
+        };
+        if is_full(&hosts) {
+            hosts.retain(|_, host| host.running.is_some() || host.was_reached);
+        }
+        if is_full(&hosts) {
             hosts.retain(|_, host| host.running.is_some());
         }
         let (finished, lookup) = watch::channel(None);

@@ -59,6 +59,23 @@ async fn slow_lookup_continues_for_next_attempt() {
 }
 
 #[tokio::test]
+async fn names_of_removed_hosts_do_not_evict_a_reachable_one() {
+    let resolver = resolver(|host| match host {
+        "permanent" => Ok(vec![loopback(1)]),
+        _ => Err(io::Error::other("no such host")),
+    });
+    let (_listener, port) = server().await;
+    let permanent = format!("permanent:{port}");
+    assert!(resolver.connect(&permanent, TIMEOUTS).await.is_ok());
+    for host in 0..2 * MAX_CACHED_NAMES {
+        let removed = format!("n{host}:{port}");
+        assert!(resolver.connect(&removed, TIMEOUTS).await.is_err());
+    }
+    assert!(resolver.lock().len() <= MAX_CACHED_NAMES);
+    assert_eq!(resolver.cached("permanent"), [loopback(1)]);
+}
+
+#[tokio::test]
 async fn cached_addresses_are_used_while_dns_is_down() {
     static DOWN: AtomicBool = AtomicBool::new(false);
     let resolver = resolver(|_| {
