@@ -366,7 +366,13 @@ pub fn main() -> ExitCode {
         CliCommand::Node(mut flags) => {
             flags.joins_as_existing = settings.is_from_etcd("join");
             node::stop_signals::block();
-            serve("node", node::run(*flags))
+            serve("node", async {
+                node::run(*flags).await.map_err(|err| {
+                    let mut error = FatalError::from(err);
+                    error.message = settings.with_etcd_origins(&error.message);
+                    error
+                })
+            })
         }
         CliCommand::Config(flags) => output::print(settings.show(), flags.json, CommandKind::Query),
         CliCommand::Put(flags) => {

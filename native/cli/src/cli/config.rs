@@ -19,6 +19,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
 use etcd::EtcdSettings;
 use serde_json::{Map, json};
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -69,6 +70,8 @@ pub struct Settings {
     all: Vec<Setting>,
     /// The flags that the config file has set, each with its line number.
     lines: Vec<(String, usize)>,
+    /// For each flag that is a translation, the etcd setting as the user has spelled it.
+    etcd_origins: BTreeMap<String, String>,
     /// Warnings about ignored settings.
     pub warnings: Vec<String>,
 }
@@ -213,6 +216,19 @@ impl Settings {
         error
     }
 
+    /// If a message names flags that are translations, adds the etcd settings that they come from.
+    pub fn with_etcd_origins(&self, message: &str) -> String {
+        let words = Vec::from_iter(message.split(|ch: char| ch != '-' && !ch.is_alphanumeric()));
+        let mut text = message.to_string();
+        for (flag, origin) in &self.etcd_origins {
+            let flag = format!("--{flag}");
+            if words.contains(&flag.as_str()) && flag != *origin {
+                text += &format!("\n{flag} comes from {origin}");
+            }
+        }
+        text
+    }
+
     /// Validates the settings as `node` would and returns its warnings. A missing flag is not an
     /// error, because the node's command line may supply it.
     fn check(&self) -> Result<Vec<String>> {
@@ -240,8 +256,10 @@ impl Settings {
     pub fn show(&self) -> Result<Output, Failure> {
         let warnings = self
             .check()
-            .map_err(|err| Failure::new("usage", err.to_string()))?;
-        warnings.iter().for_each(|warning| warn(warning));
+            .map_err(|err| Failure::new("usage", self.with_etcd_origins(&err.to_string())))?;
+        for warning in warnings {
+            warn(&self.with_etcd_origins(&warning));
+        }
         let mut all = Map::new();
         let mut lines = Vec::new();
         let lengths = self.all.iter().map(|entry| name(&entry.flag).len());

@@ -232,6 +232,43 @@ fn etcd_booleans_are_case_insensitive() {
     assert!(reason.contains("--client-ca"), "{reason}");
 }
 
+#[test]
+fn yaml_booleans_and_aliases_work() {
+    let file = "name: &name no\ndata-dir: *name\nforce-new-cluster: no\nproxy: off\n\
+                pre-vote: Yes\nlog-output: default\nsnapshot_count: 5";
+    let (effective, warnings) = config("--config-file etcd.yml", NO_VARIABLES, file);
+    assert!(effective.expect(&warnings).contains(" data=no"));
+    assert_eq!(warnings.lines().count(), 2, "{warnings}");
+    assert!(warnings.contains("log-output in etcd.yml has no effect"));
+    assert!(warnings.contains("snapshot_count in etcd.yml is unknown"));
+}
+
+#[test]
+fn errors_name_a_key_as_the_file_spells_it() {
+    for (file, key) in [
+        ("force-new-cluster: yes", "force-new-cluster"),
+        ("data-dir: d\nWAL-dir: d/wal", "WAL-dir"),
+        ("initial-cluster: a=http://h:1", "initial-cluster"),
+        ("initial-cluster-state: old", "initial-cluster-state"),
+        (
+            "heartbeat-interval: 900\nelection-timeout: 100",
+            "election-timeout",
+        ),
+        (
+            "client-transport-security: {client-cert-auth: on}",
+            "client-transport-security.client-cert-auth",
+        ),
+        (
+            "peer-transport-security: {peer-client-cert-auth: true}",
+            "peer-transport-security.peer-client-cert-auth",
+        ),
+    ] {
+        let (effective, reason) = config("--config-file etcd.yml", NO_VARIABLES, file);
+        let origin = format!("{key} in etcd.yml");
+        assert!(effective.is_none() && reason.contains(&origin), "{reason}");
+    }
+}
+
 /// Each case is a command line, a config file and a part of the expected error.
 #[test]
 fn no_etcd_setting_is_silently_ignored() {

@@ -3,6 +3,7 @@
 //! No setting is silently ignored. Each one is translated, matches the default behavior, produces a
 //! warning, or is rejected, as listed in `table`.
 
+mod keys;
 mod members;
 mod table;
 mod token;
@@ -53,11 +54,11 @@ fn with_two_dashes(word: OsString) -> OsString {
     }
 }
 
-/// Normalizes the spellings that Go accepts for a boolean.
+/// Normalizes the spellings that Go and YAML 1.1 accept for a boolean.
 fn boolean(value: &str) -> &str {
     match value.to_ascii_lowercase().as_str() {
-        "1" | "t" | "true" => "true",
-        "0" | "f" | "false" => "false",
+        "1" | "t" | "true" | "y" | "yes" | "on" => "true",
+        "0" | "f" | "false" | "n" | "no" | "off" => "false",
         _ => value,
     }
 }
@@ -124,8 +125,10 @@ impl EtcdSettings {
         self.read_variables(has_own_data, &mut settings.warnings);
         if let Some(path) = self.value("config-file").map(str::to_string) {
             self.drop_for_file(&mut settings.warnings);
-            self.read_file(&path)
-                .map_err(|message| anyhow!("{path}: {message}"))?;
+            let text = piped::YAML.read(Path::new(&path));
+            let text = text.map_err(|err| anyhow!("{path}: {err}"))?;
+            self.by_name
+                .extend(keys::read(&text, &path, &mut settings.warnings)?);
         }
         // Raftwerk retains history by time, so a number of revisions cannot be translated. The
         // operator still expects old values to go away, so even a small history expires.
@@ -149,6 +152,7 @@ impl EtcdSettings {
         if !rejected.is_empty() {
             bail!(rejected.join("\n"));
         }
+        check_companions(settings)?;
         // A node that has etcd settings but no `--data` is a drop-in replacement for etcd.
         let replaces_etcd = !has_own_data && !self.by_name.is_empty();
         if replaces_etcd {
@@ -213,6 +217,12 @@ impl EtcdSettings {
         self.by_name.get(name).map(|raw| raw.value.as_str())
     }
 
+    /// How the user has spelled a setting, or else its flag.
+    fn origin(&self, name: &str) -> String {
+        let raw = self.by_name.get(name);
+        raw.map_or(format!("--{name}"), |raw| raw.origin.clone())
+    }
+
     /// Reads the `ETCD_` environment variables. If Raftwerk's own `--data` is set (`has_own_data`),
     /// they only cause warnings: such a node may share its environment with an etcd, and must not
     /// take its ports.
@@ -246,13 +256,6 @@ impl EtcdSettings {
             }
             names_file
         });
-    }
-
-    fn read_file(&mut self, path: &str) -> Result<()> {
-        for (name, value) in yaml::read(&piped::YAML.read(Path::new(path))?)? {
-            self.add(&name, &value, format!("{name} in {path}"));
-        }
-        Ok(())
     }
 
     /// Translates etcd's `initial-cluster*` settings to the flags that bootstrap or join a cluster.
@@ -309,7 +312,8 @@ impl EtcdSettings {
         if name.contains([',', '=']) {
             bail!("the name {name:?} must not contain `,` or `=`");
         }
-        let derived = bootstrap_flags.map_err(|err| anyhow!("--initial-cluster: {err}"))?;
+        let in_list = |err| anyhow!("{}: {err}", self.origin("initial-cluster"));
+        let derived = bootstrap_flags.map_err(in_list)?;
         match self.value("initial-cluster-state").unwrap_or("new") {
             "new" => {
                 settings.set_default("id", &derived.node_id)?;
@@ -319,13 +323,37 @@ impl EtcdSettings {
             }
             "existing" => {
                 settings.set_default("advertise", &derived.own_url)?;
-                settings.set_default("join", &members::other_urls(member_list, &name)?)
+                let others = members::other_urls(member_list, &name).map_err(in_list)?;
+                settings.set_default("join", &others)
             }
             _ => Err(anyhow!(
-                "--initial-cluster-state must be `new` or `existing`"
+                "{} must be `new` or `existing`",
+                self.origin("initial-cluster-state")
             )),
         }
     }
+}
+
+/// Rejects a translated TLS flag that lacks a companion. The parser would too, but only with
+/// Raftwerk's names for both.
+fn check_companions(settings: &Settings) -> Result<()> {
+    for (flag, companion, etcd_name) in [
+        ("tls-cert", "tls-key", "key-file"),
+        ("tls-key", "tls-cert", "cert-file"),
+        ("require-client-cert", "client-ca", "trusted-ca-file"),
+        ("client-crl", "client-ca", "trusted-ca-file"),
+        ("peer-cert", "peer-key", "key-file for peers"),
+        ("peer-cert", "peer-ca", "trusted-ca-file for peers"),
+        ("peer-key", "peer-cert", "cert-file for peers"),
+        ("peer-ca", "peer-cert", "cert-file for peers"),
+    ] {
+        if let Some(origin) = settings.etcd_origins.get(flag)
+            && !settings.is_set(companion)
+        {
+            bail!("{origin} also needs {etcd_name}, or --{companion}");
+        }
+    }
+    Ok(())
 }
 
 /// Whether the identity file has this node ID. An unreadable file is reported later, at startup.
@@ -410,7 +438,10 @@ impl RawSetting {
 
     /// Sets a Raftwerk flag, or warns if a higher-precedence source has given it another value.
     fn set(&self, settings: &mut Settings, target_flag: &str, value: &str) -> Result<()> {
-        if settings.is_set(target_flag) && settings.text(target_flag).as_deref() != Some(value) {
+        if !settings.is_set(target_flag) {
+            let origins = &mut settings.etcd_origins;
+            origins.insert(target_flag.to_string(), self.origin.clone());
+        } else if settings.text(target_flag).as_deref() != Some(value) {
             settings.warnings.push(self.overridden_by(target_flag));
         }
         settings.set_default(target_flag, value)

@@ -1,110 +1,257 @@
-//! Parses etcd's `--config-file`: YAML with flag names as keys.
+//! Flattens the YAML of etcd's `--config-file` into key paths and values.
 
-use anyhow::{Result, anyhow, bail};
-use saphyr_parser::{Event, Parser, ScalarStyle};
+use anyhow::{Context, Result, anyhow, bail};
+use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Flag names and their values in command-line syntax.
-type Entries = Vec<(String, String)>;
+/// The limit on the keys and values that aliases and nesting may repeat. Without it, a few lines
+/// of aliases that refer to each other would fill the memory.
+const MAX_EXPANSION_BYTES: usize = 4 << 20;
 
-/// Flattens a YAML document into flag names and values.
-pub fn read(text: &str) -> Result<Entries> {
-    let mut entries = Entries::new();
-    // The key path to the next value, and the current mapping depth.
-    let mut keys = Vec::<String>::new();
-    let mut depth = 0;
-    let mut list: Option<Vec<String>> = None;
-    for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
-        let (event, span) = event.map_err(|err| anyhow!("{err}"))?;
-        // Each open mapping contributes one key to the path. If the innermost mapping has not done
-        // so yet, the next scalar is a key.
-        let wants_key = keys.len() < depth;
-        // Events that only open a structure or name a key continue the loop. The rest complete a
-        // value.
-        let value = match (event, &mut list) {
-            // An item of a list. The items are joined with commas when the list ends.
-            (Event::Scalar(item, ..), Some(items)) => {
-                items.push(item.into_owned());
-                continue;
+/// What each copy of a key or value costs in addition to its text.
+const OVERHEAD_BYTES: usize = 32;
+
+/// etcd's own keys are at most three levels deep.
+const MAX_DEPTH: usize = 32;
+
+/// One value of the file.
+#[derive(Clone, Debug, Default)]
+pub struct Entry {
+    /// The keys that lead to the value, as the file spells them.
+    pub path: Vec<String>,
+    /// The value in command-line syntax. A list is joined with commas, and a null is empty.
+    pub value: String,
+    /// Whether an alias repeats this value elsewhere.
+    pub is_aliased: bool,
+    /// The anchors of the value and of the collections around it.
+    anchors: Vec<usize>,
+}
+
+/// Returns the values that are not empty, with aliases and merge keys expanded.
+pub fn read(text: &str) -> Result<Vec<Entry>> {
+    let mut reader = Reader {
+        parser: Parser::new_from_str(text.trim_start_matches('\u{feff}')),
+        line: 1,
+        anchored: BTreeMap::new(),
+        aliased: BTreeSet::new(),
+        expanded_bytes: 0,
+    };
+    let mut entries = Vec::new();
+    loop {
+        match reader.next()? {
+            Event::StreamEnd => break,
+            Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd => {}
+            Event::SequenceStart(..) => return Err(reader.syntax_error()),
+            event => {
+                let mut document = reader.node(event, 0)?;
+                document.retain(|entry| !entry.value.is_empty());
+                if document.iter().any(|entry| entry.path.is_empty()) {
+                    return Err(reader.syntax_error());
+                }
+                entries.extend(document);
             }
-            (Event::Scalar(key, ..), None) if wants_key => {
-                keys.push(key.into_owned());
-                continue;
-            }
-            // A YAML null leaves the flag unset.
-            (Event::Scalar(text, ScalarStyle::Plain, ..), None)
-                if ["~", "null"].contains(&&*text) =>
-            {
-                String::new()
-            }
-            (Event::Scalar(text, ..), None) if depth > 0 => text.into_owned(),
-            (Event::SequenceStart(..), None) if depth > 0 && !wants_key => {
-                list = Some(Vec::new());
-                continue;
-            }
-            (Event::SequenceEnd, _) => list.take().unwrap_or_default().join(","),
-            (Event::MappingStart(..), None) if !wants_key => {
-                depth += 1;
-                continue;
-            }
-            (Event::MappingEnd, _) => {
-                // The mapping was the value of the last key, so that key is finished too.
-                depth -= 1;
-                keys.pop();
-                continue;
-            }
-            (
-                Event::StreamStart
-                | Event::DocumentStart(_)
-                | Event::DocumentEnd
-                | Event::StreamEnd,
-                _,
-            ) => continue,
-            _ => {
-                bail!("line {}: expected `name: value`", span.start.line());
-            }
-        };
-        if !value.is_empty() {
-            entries.push((flag(&keys), value));
         }
-        keys.pop();
+    }
+    for entry in &mut entries {
+        entry.is_aliased = entry.anchors.iter().any(|id| reader.aliased.contains(id));
     }
     Ok(entries)
 }
 
-/// Converts a YAML key path to the equivalent etcd flag name.
-fn flag(keys: &[String]) -> String {
-    let [section, key] = keys else {
-        return keys.join(".");
-    };
-    match (section.as_str(), key.starts_with("allowed-")) {
-        ("client-transport-security", false) => key.clone(),
-        ("client-transport-security", true) => format!("client-cert-{key}"),
-        ("peer-transport-security", false) => format!("peer-{key}"),
-        ("peer-transport-security", true) => format!("peer-cert-{key}"),
-        ("socket-options", _) => format!("socket-{key}"),
-        _ => keys.join("."),
+struct Reader<'a> {
+    parser: Parser<'a, StrInput<'a>>,
+    /// The line of the last event.
+    line: usize,
+    /// The entries of each complete node that has an anchor.
+    anchored: BTreeMap<usize, Vec<Entry>>,
+    /// The anchors that an alias has referred to.
+    aliased: BTreeSet<usize>,
+    expanded_bytes: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn next(&mut self) -> Result<Event<'a>> {
+        let next = self.parser.next().context("the file ends too early")?;
+        let (event, span) = next.map_err(|err| anyhow!("{err}"))?;
+        self.line = span.start.line();
+        Ok(event)
     }
+
+    /// Reads the node that begins with `event`. The entries' paths are relative to that node.
+    fn node(&mut self, event: Event<'a>, depth: usize) -> Result<Vec<Entry>> {
+        if depth > MAX_DEPTH {
+            bail!(
+                "line {}: more than {MAX_DEPTH} levels are nested",
+                self.line
+            );
+        }
+        let (mut entries, anchor) = match event {
+            Event::Alias(anchor) => return self.alias(anchor),
+            Event::Scalar(text, ScalarStyle::Plain, anchor, _)
+                if ["~", "null", "Null", "NULL"].contains(&&*text) =>
+            {
+                (scalar(String::new()), anchor)
+            }
+            Event::Scalar(text, _, anchor, _) => (scalar(text.into_owned()), anchor),
+            Event::SequenceStart(anchor, _) => (self.sequence(depth)?, anchor),
+            Event::MappingStart(anchor, _) => (self.mapping(depth)?, anchor),
+            _ => return Err(self.syntax_error()),
+        };
+        // The parser numbers anchors from 1.
+        if anchor > 0 {
+            let mut copy = entries.clone();
+            copy.iter_mut().for_each(|entry| entry.anchors.clear());
+            self.charge(size(&copy))?;
+            self.anchored.insert(anchor, copy);
+            for entry in &mut entries {
+                entry.anchors.push(anchor);
+            }
+        }
+        Ok(entries)
+    }
+
+    fn alias(&mut self, anchor: usize) -> Result<Vec<Entry>> {
+        let Some(entries) = self.anchored.get(&anchor).cloned() else {
+            bail!("line {}: an alias is inside its own anchor", self.line);
+        };
+        self.charge(size(&entries))?;
+        self.aliased.insert(anchor);
+        Ok(entries)
+    }
+
+    fn sequence(&mut self, depth: usize) -> Result<Vec<Entry>> {
+        let mut items = Vec::new();
+        loop {
+            match self.next()? {
+                Event::SequenceEnd => break,
+                event => items.extend(self.node(event, depth + 1)?),
+            }
+        }
+        if items.iter().any(|item| !item.path.is_empty()) {
+            return Ok(items);
+        }
+        let values = Vec::from_iter(items.iter().map(|item| item.value.as_str()));
+        Ok(vec![Entry {
+            value: values.join(","),
+            anchors: items.into_iter().flat_map(|item| item.anchors).collect(),
+            ..Entry::default()
+        }])
+    }
+
+    fn mapping(&mut self, depth: usize) -> Result<Vec<Entry>> {
+        let mut entries = Vec::new();
+        let mut own_keys = BTreeSet::new();
+        let mut merged = Vec::new();
+        loop {
+            let key = match self.next()? {
+                Event::MappingEnd => break,
+                Event::Scalar(key, ..) => key.into_owned(),
+                _ => return Err(self.syntax_error()),
+            };
+            let event = self.next()?;
+            let values = self.node(event, depth + 1)?;
+            if key == "<<" {
+                merged.extend(values);
+                continue;
+            }
+            self.charge(values.len() * (key.len() + OVERHEAD_BYTES))?;
+            for mut entry in values {
+                entry.path.insert(0, key.clone());
+                entries.push(entry);
+            }
+            own_keys.insert(key);
+        }
+        // A mapping's own keys override merged ones, and an earlier merge overrides a later one.
+        let mut merged_paths = BTreeSet::new();
+        for entry in merged {
+            let key = entry.path.first().ok_or_else(|| self.syntax_error())?;
+            if !own_keys.contains(key) && merged_paths.insert(entry.path.clone()) {
+                entries.push(entry);
+            }
+        }
+        Ok(entries)
+    }
+
+    fn charge(&mut self, bytes: usize) -> Result<()> {
+        self.expanded_bytes += bytes;
+        if self.expanded_bytes > MAX_EXPANSION_BYTES {
+            bail!(
+                "line {}: aliases and nested keys expand to more than {MAX_EXPANSION_BYTES} bytes",
+                self.line
+            );
+        }
+        Ok(())
+    }
+
+    fn syntax_error(&self) -> anyhow::Error {
+        anyhow!("line {}: expected `name: value`", self.line)
+    }
+}
+
+fn scalar(value: String) -> Vec<Entry> {
+    vec![Entry {
+        value,
+        ..Entry::default()
+    }]
+}
+
+fn size(entries: &[Entry]) -> usize {
+    let texts = entries
+        .iter()
+        .flat_map(|entry| entry.path.iter().chain([&entry.value]));
+    texts.map(|text| text.len() + OVERHEAD_BYTES).sum()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn flattened(text: &str) -> String {
+        let entries = read(text).unwrap().into_iter();
+        let pairs = entries.map(|entry| format!("{}={}", entry.path.join("."), entry.value));
+        Vec::from_iter(pairs).join(" ")
+    }
+
     #[test]
-    fn sections_lists_and_empty_values_become_flags() {
-        let text = "name: 'a' # comment\nwal-dir:\npeer-transport-security:\n  cert-file: p.pem\n  \
-                    key-file: ~\n  allowed-cn: [x,\n    y]\nclient-transport-security:\n  \
-                    client-cert-auth: true\nother: {a: 1}\nmax-wals: 5";
-        let entries = read(text).unwrap();
-        let entries = entries
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"));
+    fn sections_and_lists_are_flattened_without_empty_values() {
+        let text = "name: 'a' # comment\nwal-dir:\npeer:\n  cert-file: p.pem\n  key-file: ~\n  \
+                    allowed-cn: [x,\n    y]\nother: [{a: 1}]\nmax-wals: 5\n---\n";
         assert_eq!(
-            entries.collect::<Vec<_>>().join(" "),
-            "name=a peer-cert-file=p.pem peer-cert-allowed-cn=x,y client-cert-auth=true other.a=1 max-wals=5"
+            flattened(text),
+            "name=a peer.cert-file=p.pem peer.allowed-cn=x,y other.a=1 max-wals=5"
         );
-        for invalid in ["name = 'a'", "- a", "a: &x 1\nb: *x", "a: [[1]]", "a: 'b"] {
+        for invalid in ["name = 'a'", "- a", "a: *x", "a: &x [*x]", "a: 'b", "<<: 1"] {
             assert!(read(invalid).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn aliases_and_merge_keys_are_expanded() {
+        assert_eq!(
+            flattened("a: &x 1\nb: [*x, 2]\nc: &y {d: *x}\ne: *y"),
+            "a=1 b=1,2 c.d=1 e.d=1"
+        );
+        let text = "a: &a {x: 1, y: 1, z: 1}\nb: &b {x: 2, w: 2}\nc: {<<: [*a, *b], y: 3, z: ~}";
+        assert!(flattened(text).ends_with("b.w=2 c.y=3 c.x=1 c.w=2"));
+    }
+
+    #[test]
+    fn expansion_and_depth_are_limited() {
+        let mut doubling = "k0: &k0 [a]\n".to_string();
+        for level in 1..60 {
+            doubling += &format!("k{level}: &k{level} [*k{0}, *k{0}]\n", level - 1);
+        }
+        let long_key = format!("? {}\n: [{}]", "k".repeat(30_000), "{a},".repeat(5_000));
+        let nested = format!("a:\n  {}x", "- ".repeat(10_000));
+        for (text, reason) in [
+            (doubling, "expand"),
+            (long_key, "expand"),
+            (nested, "nested"),
+        ] {
+            let error = read(&text).unwrap_err().to_string();
+            assert!(error.contains(reason), "{error}");
+        }
+        // The largest file without aliases stays below the limit.
+        assert_eq!(read(&"a: 1\n".repeat(13_000)).unwrap().len(), 13_000);
     }
 }
