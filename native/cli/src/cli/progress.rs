@@ -1,5 +1,6 @@
 //! A single-line progress indicator for long-running commands.
 
+use super::output::print_stderr;
 use std::io::{IsTerminal, Write, stderr};
 use std::time::{Duration, Instant};
 
@@ -48,13 +49,23 @@ impl Progress {
             None => write!(stderr(), "\r{label} {done} {unit} "),
         };
     }
+
+    /// Prints a line that stays, in place of the indicator. The next update draws that below it.
+    pub fn print(&mut self, line: &str) {
+        self.clear();
+        print_stderr(line);
+    }
+
+    fn clear(&mut self) {
+        if self.last_drawn.take().is_some() {
+            // Clears the line for the output that follows.
+            let _ = write!(stderr(), "\r\x1b[K");
+        }
+    }
 }
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        if self.last_drawn.is_some() {
-            // Clears the line for the output that follows.
-            let _ = write!(stderr(), "\r\x1b[K");
-        }
+        self.clear();
     }
 }

@@ -1,6 +1,7 @@
 //! Commands that list, delete or recover all keys with a prefix.
 
 use crate::commands::lock::{output_of, started};
+use crate::commands::running::Running;
 use crate::commands::{PROGRAM, stdout_of};
 use crate::common::Cluster;
 use raftwerk_wire::client::ListPage;
@@ -142,6 +143,77 @@ fn printed_exports_undo_a_delete_until_it_is_compacted() {
     output_of(&cluster, "compact");
     let (succeeded, error) = on_terminal(exports[0]);
     assert!(!succeeded && error.contains("is compacted"), "{error}");
+}
+
+/// Relays connections to `node`, but holds back every transaction after the first.
+async fn relay_one_transaction(listener: TcpListener, node: String) {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let transactions = Arc::new(AtomicU64::new(0));
+    loop {
+        let (mut from_client, mut to_client) = listener.accept().await.unwrap().0.into_split();
+        let (mut from_node, mut to_node) = TcpStream::connect(&node).await.unwrap().into_split();
+        let transactions = Arc::clone(&transactions);
+        tokio::spawn(async move { tokio::io::copy(&mut from_node, &mut to_client).await });
+        tokio::spawn(async move {
+            let mut chunk = [0; 4_096];
+            while let Ok(length @ 1..) = from_client.read(&mut chunk).await {
+                if chunk.starts_with(b"POST /v1/txn") && transactions.fetch_add(1, SeqCst) > 0 {
+                    std::future::pending::<()>().await;
+                }
+                let _ = to_node.write_all(&chunk[..length]).await;
+            }
+        });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn export_is_printed_while_the_delete_still_runs() {
+    let cluster = started(1);
+    import_keys(&cluster, "p/", 300, "v");
+    let before = revision(&cluster, "p/");
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let relay = listener.local_addr().unwrap();
+    let node = cluster.url(1).replace("http://", "");
+    tokio::spawn(relay_one_transaction(listener, node));
+    let line = format!("'{PROGRAM}' del p/ --prefix --endpoint {relay} --timeout 600");
+    let mut script = Command::new("script");
+    script.args(["-qec", &line, "/dev/null"]);
+    let delete = Running::start(script);
+    assert!(delete.line().contains("to undo this"));
+    let export = delete.line();
+    assert!(
+        export.contains(&format!("raftwerk export p/ --revision {before} ")),
+        "{export}"
+    );
+    let left = output_of(&cluster, "list p/ --keys --all");
+    assert_eq!(left.lines().count(), 300 - 128);
+}
+
+#[test]
+fn denied_prefix_delete_does_not_advise_a_rerun() {
+    let cluster = started(1);
+    import_keys(&cluster, "p/", 4, "v");
+    for line in [
+        "add-user root secret",
+        "grant root root",
+        "add-user ada secret",
+        "add-role some",
+        "permit some read p/ --prefix",
+        "permit some readwrite p/000",
+        "grant ada some",
+        "enable",
+    ] {
+        output_of(&cluster, &format!("access {line}"));
+    }
+    for count in ["1 key with", "0 keys with"] {
+        let output = super::run(&cluster, &["del", "p/", "--prefix", "--user", "ada:secret"]);
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(
+            error.contains("permission denied") && !error.contains("again"),
+            "{error}"
+        );
+        assert!(error.contains(count), "{error}");
+    }
 }
 
 #[test]

@@ -25,7 +25,6 @@ use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::io::{IsTerminal, stderr};
 
 /// The limit on the keys of one transaction. With base64, it stays below a proxy's usual 1 MiB.
 const MAX_BATCH_BYTES: usize = 512 << 10;
@@ -37,53 +36,61 @@ pub async fn delete_prefix(
     dry_run: bool,
     flags: &ClientFlags,
 ) -> Result<Output, Failure> {
-    let mut deletion = Deletion::default();
+    let mut deletion = Deletion {
+        count: 0,
+        progress: Progress::new(if dry_run { "found" } else { "deleted" }, "keys", None),
+        undo: Undo::new(prefix, flags),
+        listed_at: BTreeMap::new(),
+        sends_single_keys: false,
+    };
     let result = deletion.run(endpoints.clone(), prefix, dry_run).await;
     let count = deletion.count;
-    let advice = deletion
-        .undo
-        .advice(prefix, flags)
-        .filter(|_| stderr().is_terminal() && !flags.json);
     let keys = if count == 1 { "key" } else { "keys" };
     match result {
         Ok(()) if dry_run => Ok(Output::line(
             json!({ "found": count }),
             format!("{count} {keys} would be deleted"),
         )),
-        Ok(()) => Ok(Output {
-            note: advice,
-            ..Output::line(
-                json!({ "deleted": count }),
-                format!("deleted {count} {keys}"),
-            )
-        }),
+        Ok(()) => Ok(Output::line(
+            json!({ "deleted": count }),
+            format!("deleted {count} {keys}"),
+        )),
         Err(failure) if dry_run => Err(failure),
-        Err(failure) => Err(Failure {
-            outcome_unknown: failure.outcome_unknown || count > 0,
-            detail: format!(
-                "{}\n{count} {keys} with the prefix {} had already been deleted. Run the command \
-                 again to delete the rest{}",
-                failure.detail,
-                name(prefix),
-                advice.map_or(String::new(), |advice| format!("\n{advice}"))
-            ),
-            ..failure
-        }),
+        Err(mut failure) => {
+            let prefix = name(prefix);
+            failure.detail +=
+                &format!("\n{count} {keys} with the prefix {prefix} had already been deleted");
+            if is_temporary(&failure) {
+                failure.detail += ". Run the command again to delete the rest";
+            }
+            failure.outcome_unknown |= count > 0;
+            Err(failure)
+        }
+    }
+}
+
+/// Whether the same command may succeed later. It cannot if the request itself or its credentials
+/// were rejected.
+fn is_temporary(failure: &Failure) -> bool {
+    match failure.server_error {
+        Some(TooOld) => false,
+        Some(kind) => matches!(kind.status(), 408..=410 | 421 | 429 | 500..),
+        None => failure.outcome_unknown || failure.kind == "unreachable",
     }
 }
 
 /// What a delete has done so far. It stays valid after an error.
-#[derive(Default)]
-struct Deletion {
+struct Deletion<'a> {
     count: u64,
-    undo: Undo,
+    progress: Progress,
+    undo: Undo<'a>,
     /// The revision at which each range was read for the current page.
     listed_at: BTreeMap<String, u64>,
     /// Set once a node has rejected transactions as such, as the first release does.
     sends_single_keys: bool,
 }
 
-impl Deletion {
+impl Deletion<'_> {
     /// Lists the prefix page by page and deletes each page's keys.
     async fn run(
         &mut self,
@@ -94,7 +101,6 @@ impl Deletion {
         let start = format!("/v1/kv?limit=1000&prefix={}", percent_encode(prefix));
         let mut page_path = start.clone();
         let mut keys_only = true;
-        let mut progress = Progress::new(if dry_run { "found" } else { "deleted" }, "keys", None);
         loop {
             let response = request_page(&mut endpoints, &page_path, &mut keys_only).await?;
             // Listing has no side effects, so this failure never has an unknown outcome.
@@ -112,11 +118,12 @@ impl Deletion {
             self.listed_at
                 .entry(range_of(&response))
                 .or_insert(page.revision);
+            self.listed_at.retain(|_, revision| *revision > 0);
             if dry_run {
                 self.count += keys.len() as u64;
-                progress.update(self.count);
+                self.progress.update(self.count);
             } else {
-                self.delete(&endpoints, &keys, &mut progress).await?;
+                self.delete(&endpoints, &keys).await?;
             }
             let Some(last) = keys.last().filter(|_| page.more) else {
                 return Ok(());
@@ -127,23 +134,25 @@ impl Deletion {
 
     /// Deletes sorted keys in batches. A batch that is rejected as a whole, for example because it
     /// spans two ranges, is split.
-    async fn delete(
-        &mut self,
-        endpoints: &Endpoints,
-        keys: &[Vec<u8>],
-        progress: &mut Progress,
-    ) -> Result<(), Failure> {
+    async fn delete(&mut self, endpoints: &Endpoints, keys: &[Vec<u8>]) -> Result<(), Failure> {
         let mut pending = Vec::from_iter(keys.chunks(MAX_OPERATIONS).rev());
         while let Some(batch) = pending.pop() {
             let bytes: usize = batch.iter().map(Vec::len).sum();
             let can_split = batch.len() > 1;
             if !can_split || (bytes <= MAX_BATCH_BYTES && !self.sends_single_keys) {
                 let Err(failure) = self.delete_batch(endpoints, batch).await else {
-                    progress.update(self.count);
+                    self.progress.update(self.count);
                     continue;
                 };
+                if failure.outcome_unknown {
+                    // The batch may be gone, and no response has named its range.
+                    for (range, revision) in &self.listed_at {
+                        self.undo.record(range, *revision, &mut self.progress);
+                    }
+                    return Err(failure);
+                }
                 match failure.server_error {
-                    _ if !can_split || failure.outcome_unknown => return Err(failure),
+                    _ if !can_split => return Err(failure),
                     Some(NoSuchPath | TooOld | NoSpace) => self.sends_single_keys = true,
                     Some(AcrossRanges | Denied | TooLarge) => {}
                     _ => return Err(failure),
@@ -185,15 +194,11 @@ impl Deletion {
         let range = range_of(&response);
         // The revision of a lost first attempt is unknown, but it followed the list.
         let before = match retried {
-            true => self
-                .listed_at
-                .get(&range)
-                .copied()
-                .filter(|revision| *revision > 0),
+            true => self.listed_at.get(&range).copied(),
             false => (deleted > 0).then(|| revision - 1),
         };
         if let Some(before) = before {
-            self.undo.revisions.entry(range).or_insert(before);
+            self.undo.record(&range, before, &mut self.progress);
         }
         Ok(())
     }

@@ -2,40 +2,61 @@
 
 use crate::cli::ClientFlags;
 use crate::cli::files::argument;
-use std::collections::BTreeMap;
+use crate::cli::progress::Progress;
+use std::collections::BTreeSet;
+use std::io::{IsTerminal, stderr};
 use std::os::unix::ffi::OsStrExt;
 
-/// Where the history has the deleted keys.
-#[derive(Default)]
-pub struct Undo {
-    /// For each range, the last revision before its first delete.
-    pub revisions: BTreeMap<String, u64>,
+/// Prints one export per range while the delete runs, so that an interruption cannot withhold it.
+pub struct Undo<'a> {
+    prefix: &'a [u8],
+    flags: &'a ClientFlags,
+    /// The ranges whose export has been printed.
+    printed: BTreeSet<String>,
     /// Whether the prefix spans several ranges.
     pub spans_ranges: bool,
 }
 
-impl Undo {
-    /// Returns `None` if nothing was deleted, or no command line can hold the prefix.
-    pub fn advice(&self, prefix: &[u8], flags: &ClientFlags) -> Option<String> {
-        if self.revisions.is_empty() || prefix.contains(&0) {
-            return None;
+impl<'a> Undo<'a> {
+    pub fn new(prefix: &'a [u8], flags: &'a ClientFlags) -> Undo<'a> {
+        Undo {
+            prefix,
+            flags,
+            printed: BTreeSet::new(),
+            spans_ranges: false,
         }
-        let mut text = "to undo this before the history is compacted, export the keys now, and then import them:".to_string();
-        for (range, revision) in &self.revisions {
-            let mut file = format!("deleted-{revision}.json");
-            let mut words = format!("--revision {revision}");
-            if self.spans_ranges || flags.range.is_some() {
-                file = format!("deleted-{range}-{revision}.json");
-                words += &format!(" --range {range}");
+    }
+
+    /// Notes that a range's keys were still there at `revision`. The first note for a range prints
+    /// its export, if a person is watching and a command line can hold the prefix.
+    pub fn record(&mut self, range: &str, revision: u64, progress: &mut Progress) {
+        let is_shown = stderr().is_terminal() && !self.flags.json && !self.prefix.contains(&0);
+        if !is_shown || !self.printed.insert(range.to_string()) {
+            return;
+        }
+        let heading = match self.printed.len() {
+            1 => {
+                "to undo this before the history is compacted, export the keys now, and then \
+                  import them:"
             }
-            words += &format!(" --output {file}{}", connection_flags(flags));
-            let prefix = argument(prefix);
-            text += &match prefix.trim_start_matches(['$', '\'']).starts_with('-') {
-                true => format!("\n  raftwerk export {words} -- {prefix}"),
-                false => format!("\n  raftwerk export {prefix} {words}"),
-            };
+            _ => "and for the keys of another range:",
+        };
+        progress.print(&format!("{heading}\n{}", self.export(range, revision)));
+    }
+
+    fn export(&self, range: &str, revision: u64) -> String {
+        let mut file = format!("deleted-{revision}.json");
+        let mut words = format!("--revision {revision}");
+        if self.spans_ranges || self.flags.range.is_some() {
+            file = format!("deleted-{range}-{revision}.json");
+            words += &format!(" --range {range}");
         }
-        Some(text)
+        words += &format!(" --output {file}{}", connection_flags(self.flags));
+        let prefix = argument(self.prefix);
+        match prefix.trim_start_matches(['$', '\'']).starts_with('-') {
+            true => format!("  raftwerk export {words} -- {prefix}"),
+            false => format!("  raftwerk export {prefix} {words}"),
+        }
     }
 }
 
