@@ -233,6 +233,7 @@ impl Need {
             "iproute2" => IPROUTE,
             "nginx" => NGINX,
             "node" => NODEJS,
+            "openssl" => OPENSSL,
             "python3" => PYTHON3,
             "schemathesis" => Need::Python("schemathesis"),
             "script" => SCRIPT,

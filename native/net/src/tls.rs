@@ -7,8 +7,8 @@
 //! `options` defines the flags, `files` reads the files, `authority` generates missing
 //! certificates, and `configs` builds the rustls configurations. `listener::policy` and
 //! `client::dial` perform the handshakes. `expiry` warns about expiring certificates,
-//! `revalidation` closes connections whose certificate is no longer valid, and `rejections` logs
-//! failures.
+//! `revalidation` closes connections whose certificate is no longer valid, `reasons` words the
+//! errors, and `rejections` logs them.
 
 mod authority;
 mod configs;
@@ -17,6 +17,7 @@ mod files;
 mod name;
 mod options;
 mod protocols;
+mod reasons;
 mod rejections;
 mod revalidation;
 mod self_signed;
@@ -26,6 +27,7 @@ pub use name::common_name;
 pub use options::{ClientTlsOptions, TlsOptions};
 pub use protocols::Protocols;
 
+pub(crate) use reasons::describe;
 pub(crate) use rejections::explain;
 pub(crate) use revalidation::CertifiedConnection;
 

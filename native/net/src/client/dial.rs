@@ -3,7 +3,7 @@
 use super::connect::{ConnectTimeouts, connect, deprioritize};
 use super::connection::unreachable;
 use super::{Client, ClientError, Limits};
-use crate::tls::{ClientTlsOptions, Tls, TlsError, client_config};
+use crate::tls::{ClientTlsOptions, Tls, TlsError, client_config, describe};
 use futures_util::future::BoxFuture;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::error::Error;
@@ -156,9 +156,7 @@ impl Client {
 
     /// Describes a handshake failure, with advice where the cause is a common mistake.
     fn explain(&self, error: &rustls::Error) -> String {
-        use CertificateError::{
-            BadSignature, ExpiredContext, NotValidForNameContext, UnknownIssuer,
-        };
+        use CertificateError::{BadSignature, NotValidForNameContext, UnknownIssuer};
         match error {
             rustls::Error::InvalidCertificate(BadSignature | UnknownIssuer) => {
                 let advice = match self.trust {
@@ -167,12 +165,13 @@ impl Client {
                 };
                 format!("its certificate is signed by an unknown CA: {advice}")
             }
-            rustls::Error::InvalidCertificate(NotValidForNameContext { .. }) => format!(
-                "{error}. If the node generates its certificate, add this name to its --allowed-hosts"
+            rustls::Error::InvalidCertificate(cause @ NotValidForNameContext { .. }) => format!(
+                "its certificate {}. If the node generates its certificate, add this name to its \
+                 --allowed-hosts",
+                describe(cause)
             ),
-            // The rustls message includes the current time, which would defeat log deduplication.
-            rustls::Error::InvalidCertificate(ExpiredContext { .. }) => {
-                "its certificate has expired".to_string()
+            rustls::Error::InvalidCertificate(cause) => {
+                format!("its certificate {}", describe(cause))
             }
             rustls::Error::InvalidMessage(_) => "it does not use TLS".to_string(),
             rustls::Error::AlertReceived(Alert::HandshakeFailure) => {
@@ -216,9 +215,12 @@ pub(super) fn certificate_rejection(error: &hyper::Error) -> Option<String> {
         Alert::CertificateRequired => "missing",
         Alert::CertificateRevoked => "revoked",
         Alert::CertificateExpired => "out of date",
-        Alert::UnknownCA | Alert::DecryptError => "signed by an unknown CA",
+        Alert::UnknownCA => "signed by an unknown CA",
+        Alert::DecryptError => {
+            "signed by an unknown CA, or with an unsupported algorithm (the node's log has the reason)"
+        }
         Alert::BadCertificate | Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
-            "unsuitable"
+            "unsuitable (the node's log has the reason)"
         }
         _ => return None,
     };

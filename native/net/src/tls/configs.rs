@@ -1,6 +1,8 @@
 //! Builds rustls configurations from the certificate files.
 
 use super::files::{Files, check_start, file_error};
+use super::reasons::OwnFiles;
+use super::rejections::explain;
 use super::self_signed::{BothVerifiers, PeerVerifier, SelfSignedVerifier, is_trusted_ca};
 use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, TlsError, TlsOptions, authority, provider};
 use std::path::{Path, PathBuf};
@@ -177,6 +179,13 @@ impl Configs {
 }
 
 impl TlsOptions {
+    fn peer_files(&self) -> Option<OwnFiles<'_>> {
+        Some(OwnFiles {
+            cert: self.peer_cert.as_ref()?,
+            key: self.peer_key.as_ref()?,
+        })
+    }
+
     /// The error for a certificate of this node that is unusable until a later time, if any.
     #[must_use]
     pub fn not_yet_valid(&self, nodes_use_tls: bool) -> Option<TlsError> {
@@ -239,9 +248,9 @@ fn node_identity(
     files: &mut Files,
     generate: fn(&mut Files, &Sources) -> Result<Arc<CertifiedKey>, TlsError>,
 ) -> Result<Arc<CertifiedKey>, TlsError> {
-    match (&sources.options.peer_cert, &sources.options.peer_key) {
-        (Some(cert), Some(key)) => files.identity(cert, key),
-        _ => generate(files, sources),
+    match sources.options.peer_files() {
+        Some(own) => files.identity(own.cert, own.key),
+        None => generate(files, sources),
     }
 }
 
@@ -277,11 +286,13 @@ fn node_configs(
     // Reject a CA file that does not accept this node's own certificate. Open connections would
     // keep working, so the mistake would otherwise show only at the next reconnect, possibly weeks
     // later.
-    verify_as_client(&*without_crls, &identity.cert).map_err(|err| {
-        file_error(
-            ca,
-            format!("it rejects this node's own certificate ({err})"),
-        )
+    let own_files = sources.options.peer_files();
+    verify_as_client(&*without_crls, &identity.cert).map_err(|err| match own_files {
+        Some(own) => own.rejected_by(ca, &roots, &err, &identity.cert),
+        None => {
+            let reason = explain(&err);
+            file_error(ca, format!("it rejects this node, because {reason}"))
+        }
     })?;
     // Apply the clients' revocation lists to peers too. If one CA signs for both, a revoked client
     // could otherwise connect as a node.
@@ -315,7 +326,15 @@ fn node_configs(
     };
     // A certificate that other nodes would reject is not an error here. The caller decides whether
     // to warn about it or to refuse it.
-    let rejected = |err: Error| TlsError::RejectedByPeers(err.to_string());
+    let rejected = |err: Error| {
+        TlsError::RejectedByPeers(match own_files {
+            Some(own) => {
+                let reason = own.reason(&err, &configs.identity.cert);
+                format!("{}: {reason}", own.cert.display())
+            }
+            None => explain(&err),
+        })
+    };
     configs.own_cert_error = configs.verify_own(host).err().map(rejected);
     Ok(configs)
 }

@@ -1,7 +1,8 @@
 //! Reads certificates, keys and revocation lists, and notices when their files change.
 
 use super::expiry::{self, Expiry, Validity};
-use super::{TlsError, provider};
+use super::reasons::OwnFiles;
+use super::{TlsError, describe, provider};
 use sha2::{Digest, Sha256};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -41,7 +42,11 @@ impl Files {
     /// Reads a certificate chain and its key.
     pub fn identity(&mut self, cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
         let chain = self.certificates(cert)?;
-        check_dates(cert, &chain[0])?;
+        let own = OwnFiles { cert, key };
+        let parsed = ParsedCertificate::try_from(&chain[0]);
+        let parsed = parsed.map_err(|err| file_error(cert, own.reason(&err, &chain)))?;
+        check_end(cert, &parsed)?;
+        check_start(cert, &chain[0])?;
         let validities = chain.iter().filter_map(Validity::of);
         self.record_expiry(cert, validities.min_by_key(|validity| validity.end));
         match CertifiedKey::from_der(chain, self.key(key)?, &provider()) {
@@ -50,10 +55,7 @@ impl Files {
                 key,
                 format!("the key does not match {}", cert.display()),
             )),
-            Err(err) => Err(file_error(
-                key,
-                format!("it must be RSA, P-256, P-384 or Ed25519 ({err})"),
-            )),
+            Err(_) => Err(own.unsupported_key()),
         }
     }
 
@@ -72,9 +74,12 @@ impl Files {
         let validities = certificates.iter().filter_map(Validity::of);
         self.record_expiry(path, validities.max_by_key(|validity| validity.end));
         for certificate in certificates {
-            roots
-                .add(certificate)
-                .map_err(|err| file_error(path, err))?;
+            roots.add(certificate).map_err(|err| match err {
+                Error::InvalidCertificate(cause) => {
+                    file_error(path, format!("a certificate in it {}", describe(&cause)))
+                }
+                other => file_error(path, other),
+            })?;
         }
         Ok(Arc::new(roots))
     }
@@ -141,26 +146,19 @@ fn pem<T: PemObject>(bytes: &[u8]) -> Option<Vec<T>> {
     all.ok().filter(|all| !all.is_empty())
 }
 
-/// Checks a certificate's validity period. rustls does that before it looks for the issuer, so an
+/// Fails if a certificate has expired. rustls checks that before it looks for the issuer, so an
 /// empty root store is enough.
-fn check_dates(path: &Path, certificate: &CertificateDer) -> Result<(), TlsError> {
+fn check_end(path: &Path, parsed: &ParsedCertificate) -> Result<(), TlsError> {
     use CertificateError::ExpiredContext;
-    let parsed = ParsedCertificate::try_from(certificate);
-    let parsed = parsed.map_err(|err| {
-        file_error(
-            path,
-            format!("expected an X.509 version 3 certificate ({err})"),
-        )
-    })?;
     let no_roots = RootCertStore::empty();
     let no_intermediates = &[];
     let no_algorithms = &[];
     let now = UnixTime::now();
-    match verify(&parsed, &no_roots, no_intermediates, now, no_algorithms) {
+    match verify(parsed, &no_roots, no_intermediates, now, no_algorithms) {
         Err(Error::InvalidCertificate(ExpiredContext { .. })) => {
             Err(file_error(path, "it has expired"))
         }
-        _ => check_start(path, certificate),
+        _ => Ok(()),
     }
 }
 

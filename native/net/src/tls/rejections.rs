@@ -2,10 +2,11 @@
 //!
 //! Most clients report only a timeout, so the node's log is the only place that has the reason.
 
+use super::describe;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
-use tokio_rustls::rustls::{CertificateError, Error};
+use tokio_rustls::rustls::Error;
 
 /// Each reason is logged at most once per address in this period.
 const PERIOD: Duration = Duration::from_secs(60);
@@ -40,39 +41,20 @@ impl RejectionLog {
     }
 }
 
-/// Describes an incoming connection's TLS error. The text omits timestamps, so that repeats can be
-/// deduplicated.
+/// Describes an incoming connection's TLS error.
 pub fn explain(error: &Error) -> String {
-    let certificate = match error {
+    match error {
         Error::NoCertificatesPresented => {
-            "is missing, or has a key other than RSA, P-256, P-384 or Ed25519"
+            "its certificate is missing, or has a key other than RSA, P-256, P-384 or Ed25519"
+                .to_string()
         }
-        Error::InvalidCertificate(cause) => match cause {
-            CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired",
-            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                "is not valid yet"
-            }
-            CertificateError::Revoked => "is revoked",
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                "is signed by an unknown CA"
-            }
-            CertificateError::Other(cause)
-                if cause.0.downcast_ref() == Some(&webpki::Error::UnsupportedCertVersion) =>
-            {
-                "is not X.509 version 3: reissue it with an extension, such as \
-                 extendedKeyUsage=clientAuth"
-            }
-            other => return format!("its certificate is not valid: {other}"),
-        },
-        Error::AlertReceived(alert) => {
-            return format!(
-                "it sent {alert:?}; it may not trust this node's certificate, or use a name that is \
-                 not in it. --allowed-hosts adds names to a generated certificate"
-            );
-        }
-        other => return other.to_string(),
-    };
-    format!("its certificate {certificate}")
+        Error::InvalidCertificate(cause) => format!("its certificate {}", describe(cause)),
+        Error::AlertReceived(alert) => format!(
+            "it sent {alert:?}; it may not trust this node's certificate, or use a name that is \
+             not in it. --allowed-hosts adds names to a generated certificate"
+        ),
+        other => other.to_string(),
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! `openssl req -x509` marks its certificates as CAs, which webpki rejects as end entities. The owner of
 //! such a key could sign any certificate, so this exception grants no additional access.
 
+use super::reasons::webpki_error;
 use std::sync::Arc;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
@@ -13,9 +14,7 @@ use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use tokio_rustls::rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
-};
+use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 /// Wraps a standard verifier, and also accepts the certificates in `trusted`.
 #[derive(Debug)]
@@ -31,10 +30,10 @@ pub fn is_trusted_ca(
     certificate: &CertificateDer,
     trusted: &[CertificateDer],
 ) -> bool {
-    let Error::InvalidCertificate(CertificateError::Other(err)) = error else {
+    let Error::InvalidCertificate(cause) = error else {
         return false;
     };
-    err.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) && trusted.contains(certificate)
+    webpki_error(cause) == Some(&webpki::Error::CaUsedAsEndEntity) && trusted.contains(certificate)
 }
 
 /// Both verifier traits declare these methods.

@@ -2,6 +2,7 @@
 
 pub mod authority;
 mod generated;
+mod rejected;
 mod renewal;
 
 use crate::common::{Cluster, TIMEOUT};

@@ -37,7 +37,10 @@ fn certificate_survives_restarts_and_its_key_is_no_peer_credential() {
     let key = "n3/.node-cert.pem";
     let flags = format!("--peer-cert {key} --peer-key {key} --peer-ca ca/ca.pem");
     let line = format!("node --data n4 --listen https://@3 --join @1 {flags}");
-    cluster.expect_cli(&line, "rejects this node's own certificate");
+    cluster.expect_cli(
+        &line,
+        "lacks the extended key usage for client authentication",
+    );
 }
 
 #[test]

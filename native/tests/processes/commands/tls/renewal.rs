@@ -105,10 +105,7 @@ fn expiry_warning_lasts_until_valid_renewal() {
 
     // Renewals without a host name, or without server authentication, are rejected.
     authority.sign_with("node", |params| params.subject_alt_names.clear());
-    cluster.expect_log(
-        1,
-        "certificate: invalid peer certificate: certificate not valid for name",
-    );
+    cluster.expect_log(1, "node.pem: it is not valid for name");
     authority.sign_with("node", |params| {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     });
