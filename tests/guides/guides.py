@@ -28,6 +28,12 @@ def quietly(commands: str) -> str:
     return f"{{ {commands} }} &>> waiting.log\n"
 
 
+def join(*ports: int, seed: int = 7878) -> str:
+    """Starts an empty node on each port."""
+    node = "raftwerk node --data new{0} --listen :{0} --join :{1} 2>> new.log &\n"
+    return "".join(node.format(port, seed) for port in ports)
+
+
 HEALTHY = "eventually 'raftwerk status --check'\n"
 NODE_1_DOWN = "eventually 'raftwerk status | grep \"also from nodes 2 and 3\"'\n"
 THREE_VOTERS = "eventually '[ $(raftwerk member list | grep -c voter) = 3 ]'\n" + HEALTHY
@@ -51,11 +57,11 @@ TLS_NODE = """raftwerk node --data n1 --bootstrap --listen https://:7878 2> n1.l
 """
 # Five voters, so that a range can lose its quorum while `main` keeps its own.
 FIVE_NODES = """start() {
-      raftwerk node --id $1 --data n$1 --listen :700$1 --cluster 1 \\
-        --initial-cluster 1=:7001,2=:7002,3=:7003,4=:7004,5=:7005 2>> n$1.log &
+      raftwerk node --id $1 --data n$1 --listen :$((7877 + $1)) --cluster 1 \\
+        --initial-cluster 1=:7878,2=:7879,3=:7880,4=:7881,5=:7882 2>> n$1.log &
     }
     for id in {1..5}; do start $id; done
-    export RAFTWERK_ENDPOINT=:7003
+    export RAFTWERK_ENDPOINT=:7880
     eventually 'raftwerk status --check'
 """
 # The manual recovers the newest log. A stopping leader starts an election, so n3 is sure to be
@@ -101,8 +107,9 @@ GUIDES = [
     Guide(
         "docs/operate/backup.md",
         CLUSTER,
-        before={"raftwerk restore monday": "new_cluster"},
-        check="for port in 7878 7978; do test $(raftwerk get city --endpoint :$port) = Basel; done",
+        before={"raftwerk restore monday": f"new_cluster\n{join(7879, 7880)}{THREE_VOTERS}"},
+        check="""for port in 7878 7879 7880 7978; do
+            test $(raftwerk get city --endpoint :$port) = Basel; done""",
     ),
     Guide(
         "docs/reference/restore.md",
@@ -123,6 +130,7 @@ GUIDES = [
         check="""
             RAFTWERK_USER=shop:$(cat shop.password) raftwerk get hello || true
             env -u RAFTWERK_USER raftwerk get hello || true
+            eventually 'raftwerk status --check'
             eventually 'ls $A/var/backups/raftwerk/*.backup'
             grep RaftwerkNodeDown alerts.yml""",
         prints=(
@@ -165,18 +173,29 @@ GUIDES = [
     ),
     Guide(
         "docs/operate/migrate-from-etcd.md",
-        TLS_NODE + "etcd 2> etcd.log & ETCD=$!; eventually 'etcdctl put city Basel'",
-        before={"back.db": "kill $ETCD; wait $ETCD || true"},
-        replace={"etcd --data-dir back.etcd": "etcd --data-dir back.etcd 2> etcd.log &"},
-        check="eventually 'etcdctl get city'",
-        prints=("city\nBasel",),
+        f". {quote(str(ROOT / 'tests/guides/migration.sh'))}",
+        before={"restore.json)": "lock_expires", "snapshot save back.db": "work_in_raftwerk"},
+        replace={
+            "| tee restore.json": "| tee restore.json; kill $KEEP_ALIVE",
+            # The reader repeats this block on each host.
+            "NAME=a HOST=10.0.0.1": "kill $KEEP_ALIVE; for i in 1 2 3; do use_member $i",
+            "/var/lib/etcd/back": "$NAME.back",
+            "http://$HOST:2380": "http://$HOST:2380\nstart_etcd $NAME.back; done; lock_expires",
+        },
+        check="check_etcd",
     ),
     Guide(
         "docs/operate/monitoring.md",
         CLUSTER,
         check="test -s incident.json",
     ),
-    Guide("docs/operate/upgrade.md", CLUSTER),
+    Guide(
+        "docs/operate/upgrade.md",
+        CLUSTER + "stop_node n2; raftwerk node --data n2 --listen :7879 --join :7878 2>> n2.log &",
+        before={"--check": HEALTHY},
+        # A release build has its commit in that place.
+        replace={".status.version": '.status.version | sub("debug"; "00000000")'},
+    ),
     Guide(
         "docs/reference/health.md",
         CLUSTER.replace("raftwerk node", "raftwerk node --enable-chaos"),
@@ -192,10 +211,14 @@ GUIDES = [
         replace={
             "recover n3": "recover n3 --yes",
             # The page describes this step in prose.
-            "raftwerk backup rescue": """raftwerk node --data n3 --listen :7003 2>> n3.log &
+            "raftwerk backup rescue": """raftwerk node --data n3 --listen :7880 2>> n3.log &
                 raftwerk backup rescue""",
         },
-        check="test $(raftwerk get app/mode) = on",
+        check=join(7878, 7879, seed=7880)
+        + 'for id in 1 2; do eventually "raftwerk member promote $id"; done\n'
+        + THREE_VOTERS
+        + """for port in 7878 7879 7880; do
+            test $(raftwerk get app/mode --endpoint :$port) = on; done""",
     ),
     Guide(
         "docs/sharding/recovery.md",
@@ -214,7 +237,7 @@ GUIDES = [
                 stop_nodes; rm -r n3 n4; mv original/* .""",
         },
         replace={"recover n3": "recover n3 --yes", "/var/backups/raftwerk": ". --yes"},
-        check="""raftwerk node --data n3 --listen :7003 2>> n3.log &
+        check="""raftwerk node --data n3 --listen :7880 2>> n3.log &
             eventually 'test $(raftwerk get user/1) = Ada'""",
     ),
     Guide(
@@ -233,7 +256,19 @@ GUIDES = [
         },
         check="raftwerk put shop/open yes --user ada --password-file ada.password",
     ),
-    Guide("docs/reference/security.md", TLS_NODE, prints=("Fingerprint=",)),
+    Guide(
+        "docs/reference/security.md",
+        TLS_NODE
+        + """cp n1/tls/ca.key .
+        openssl req -x509 -CA ca.pem -CAkey ca.key -sha512 -nodes -newkey rsa:2048 -subj /CN=ada \\
+          -keyout client.key -out client.pem
+        raftwerk node --data n2 --bootstrap --listen https://:7879 --tls-dir n1/tls \\
+          --client-ca ca.pem --require-client-cert 2> n2.log &""",
+        check="""export RAFTWERK_ENDPOINT=https://:7879 RAFTWERK_CACERT=ca.pem
+            eventually 'raftwerk list --key client.key --cert reissued.pem'
+            if raftwerk list --key client.key --cert client.pem; then false; fi""",
+        prints=("Fingerprint=",),
+    ),
     Guide(
         "docs/sharding/setup.md",
         CLUSTER,
