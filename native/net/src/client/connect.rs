@@ -10,7 +10,8 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -73,6 +74,12 @@ pub struct ConnectTimeouts {
 
 static RESOLVER: Resolver = Resolver::new(resolve);
 
+/// From now on, this process uses loopback if the lookup of a name under `.localhost` fails, as
+/// browsers and curl do. A node must not, because in a container such a name is a stopped peer's.
+pub fn enable_localhost_fallback() {
+    RESOLVER.has_localhost_fallback.store(true, Relaxed);
+}
+
 /// Connects to `host:port`.
 pub async fn connect(
     authority: &str,
@@ -108,6 +115,7 @@ pub fn deprioritize(authority: &str, address: SocketAddr) {
 struct Resolver {
     resolve: fn(&str) -> io::Result<Vec<IpAddr>>,
     hosts: Mutex<BTreeMap<String, Host>>,
+    has_localhost_fallback: AtomicBool,
 }
 
 #[derive(Default)]
@@ -122,8 +130,22 @@ struct Host {
 
 impl Resolver {
     const fn new(resolve: fn(&str) -> io::Result<Vec<IpAddr>>) -> Resolver {
-        let hosts = Mutex::new(BTreeMap::new());
-        Resolver { resolve, hosts }
+        Resolver {
+            resolve,
+            hosts: Mutex::new(BTreeMap::new()),
+            has_localhost_fallback: AtomicBool::new(false),
+        }
+    }
+
+    /// Blocks until the lookup has ended.
+    fn look_up(&self, host: &str) -> io::Result<Vec<IpAddr>> {
+        let name = host.trim_end_matches('.').to_ascii_lowercase();
+        match (self.resolve)(host) {
+            Err(_) if name.ends_with(".localhost") && self.has_localhost_fallback.load(Relaxed) => {
+                Ok(vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()])
+            }
+            found => found,
+        }
     }
 
     async fn connect(
@@ -222,7 +244,7 @@ impl Resolver {
         let (finished, lookup) = watch::channel(None);
         let name = host.to_string();
         let work = move || {
-            let found = (self.resolve)(&name).map_err(Arc::new);
+            let found = self.look_up(&name).map_err(Arc::new);
             finished.send_replace(Some(self.finish(&name, found)));
         };
         // Tokio's blocking pool is unsuitable: shutdown waits for its threads, and other work would

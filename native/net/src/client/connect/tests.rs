@@ -150,3 +150,21 @@ async fn lookups_are_bounded() {
     );
     assert!(resolver.start_lookup("another").is_err());
 }
+
+#[tokio::test]
+async fn unresolved_localhost_name_falls_back_to_loopback_only_if_enabled() {
+    let (_listener, port) = server().await;
+    let resolver = resolver(|host| match host {
+        "known.localhost" => Ok(vec![loopback(9)]),
+        _ => Err(io::Error::other("no such name")),
+    });
+    let connects = async |host: &str| {
+        let authority = format!("{host}:{port}");
+        resolver.connect(&authority, TIMEOUTS).await.is_ok()
+    };
+    assert!(!connects("node2.localhost").await);
+    resolver.has_localhost_fallback.store(true, SeqCst);
+    assert!(connects("node2.localhost").await);
+    assert!(!connects("node2.notlocalhost").await);
+    assert_eq!(resolver.look_up("known.localhost").unwrap(), [loopback(9)]);
+}
