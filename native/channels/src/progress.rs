@@ -19,6 +19,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 #[derive(Debug, Default)]
 pub struct Progress {
     term: AtomicU64,
+    last_index: AtomicU64,
     commit: AtomicU64,
     applied: AtomicU64,
     written: AtomicU64,
@@ -52,6 +53,7 @@ impl Progress {
             .membership()
             .is_some_and(|membership| membership.members.learners.contains(&view.id()));
         self.term.store(view.term().0, Relaxed);
+        self.last_index.store(view.last().index.0, Relaxed);
         self.commit.store(view.commit().0, Relaxed);
         self.suspect.store(view.suspect().is_some(), Relaxed);
         self.applied.store(view.applied().0, Relaxed);
@@ -126,6 +128,11 @@ impl Progress {
     /// The sequence number of the last durable write.
     pub fn synced(&self) -> u64 {
         self.synced.load(Relaxed)
+    }
+
+    /// The index of the last log entry.
+    pub fn last_index(&self) -> u64 {
+        self.last_index.load(Relaxed)
     }
 
     /// The commit index.

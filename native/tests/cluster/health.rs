@@ -166,3 +166,18 @@ async fn failed_disk_probe_fails_readiness_not_liveness() {
     wait_until_healthy(&cluster).await;
     assert!(probe.is_file());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn readiness_blames_the_disk_before_the_missing_leader() {
+    let mut cluster = Cluster::started(2).await;
+    cluster.stop(2).await;
+    cluster.stop(1).await;
+    let probe = cluster.data(1).join(".disk-probe");
+    let _ = std::fs::remove_file(&probe);
+    std::fs::create_dir(&probe).unwrap();
+    cluster.start(1);
+    wait_for_problem(&cluster, 1, "disk_stalled", "a test write").await;
+    let response = cluster.client(1).get("/readyz").await;
+    let body = String::from_utf8_lossy(&response.body);
+    assert!(body.contains("Check its disk"), "{body}");
+}

@@ -180,9 +180,38 @@ async fn slow_link_is_a_warning() {
     cluster.wait_for_status(1, "a warning", is_warned).await;
     wait_for("a log line", async || {
         let log = cluster.process(1).output();
-        log.contains("its round trips to node 2 take over 750 ms")
+        log.contains("its round trips to node 2 take about ")
     })
     .await;
+}
+
+/// Until the long election timeout ends, a frozen follower looks like one whose disk hangs.
+#[tokio::test]
+async fn leader_that_cannot_commit_is_critical() {
+    let timing = ["--election-ms-min=20000", "--election-ms-max=21000"];
+    let mut cluster = Cluster::start(3, &[["--disk-reserve", "0"], timing].concat());
+    let leader = cluster.leader().await;
+    let dead = leader % 3 + 1;
+    let frozen = dead % 3 + 1;
+    cluster.put_with_retry(leader, "a", "1").await;
+    cluster.kill(dead);
+    cluster.signal(frozen, Signal::STOP);
+    assert_eq!(put(&cluster, leader, "a", "2").await, 504);
+    let names_causes = |status: &Status| {
+        status.problems.iter().any(|problem| {
+            let names = |cause: String| problem.message.contains(&cause);
+            problem.kind == "writes_failing"
+                && names(format!("node {dead} is unreachable"))
+                && names(format!("node {frozen} acknowledges no entries"))
+        })
+    };
+    cluster
+        .wait_for_status(leader, "causes", names_causes)
+        .await;
+    let critical = async || cluster.metric(leader, "problems_critical").await;
+    wait_for("a critical problem", async || critical().await == 1).await;
+    cluster.signal(frozen, Signal::CONT);
+    wait_for("writes commit again", async || critical().await == 0).await;
 }
 
 #[tokio::test]

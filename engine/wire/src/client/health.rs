@@ -1,5 +1,8 @@
 //! The health model: one list of problems for `raftwerk status`, the console, the log and metrics.
 
+pub mod failing_writes;
+pub mod summary;
+
 use super::{MemberStatus, Status};
 use crate::ids::NodeId;
 use serde::{Deserialize, Serialize};
@@ -9,6 +12,14 @@ use std::fmt;
 pub const PEER_UNREACHABLE: &str = "peer_unreachable";
 /// The kind for a connected member whose flags or log conflict with this node's.
 pub const PEER_CONFLICT: &str = "peer_conflict";
+/// The kind for an fsync that is overdue or has failed.
+pub const DISK_STALLED: &str = "disk_stalled";
+/// The kind for a disk that is slow, but still works.
+pub const FSYNC_SLOW: &str = "fsync_slow";
+/// The kind for a link that is slow, but still works.
+pub const LINK_SLOW: &str = "link_slow";
+/// The kind that a leader reports while it cannot commit.
+pub const WRITES_FAILING: &str = "writes_failing";
 
 /// The impact of a problem. `critical`: client requests fail. `degraded`: fault tolerance is reduced.
 /// `warning`: action is needed soon.
@@ -40,6 +51,13 @@ pub struct HealthProblem {
     pub message: String,
     /// What to do. Empty if the message already says so.
     pub remedy: String,
+    /// For `link_slow`, the node at the other end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub peer: Option<NodeId>,
+    /// For `fsync_slow` and `link_slow`, the rounded measurement in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latency_ms: Option<u64>,
 }
 
 /// An active alarm.
@@ -79,6 +97,8 @@ impl Severity {
             node: None,
             message: message.to_string(),
             remedy: remedy.to_string(),
+            peer: None,
+            latency_ms: None,
         }
     }
 }

@@ -19,7 +19,9 @@ use raftwerk_net::tls::Tls;
 use raftwerk_node::settings::Alarm;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
-use raftwerk_wire::client::health::{HealthProblem, PEER_CONFLICT, PEER_UNREACHABLE};
+use raftwerk_wire::client::health::{
+    DISK_STALLED, HealthProblem, PEER_CONFLICT, PEER_UNREACHABLE, WRITES_FAILING,
+};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::problem::ErrorKind;
@@ -31,7 +33,6 @@ use tracing::{info, warn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-pub const DISK_STALLED: &str = "disk_stalled";
 pub const DNS_RECORD_INVALID: &str = "dns_record_invalid";
 pub const MEMORY_HIGH: &str = "memory_high";
 const CERTIFICATE_REJECTED: &str = "certificate_rejected";
@@ -307,6 +308,16 @@ pub async fn check_ready(main: &GroupHandle) -> Result<(), ApiError> {
     Ok(())
 }
 
+/// Explains why the read of `/readyz` has failed. A node whose disk hangs only seems to lack a leader.
+pub fn explain_failed_read(node: &LocalNode, err: ApiError) -> ApiError {
+    match hardware_problem(node) {
+        Some(problem) if err.kind() != ErrorKind::Diverged => {
+            ApiError::new(ErrorKind::NotReady, problem.to_string())
+        }
+        _ => err,
+    }
+}
+
 /// A diverged replica or a stalled disk on this node. Load balancers must send clients elsewhere.
 pub fn hardware_problem(node: &LocalNode) -> Option<HealthProblem> {
     let mut findings = node.findings().into_iter();
@@ -381,11 +392,19 @@ async fn publish(main: &GroupHandle) {
         let should_log =
             |problem: &&HealthProblem| !LOGGED_AT_SOURCE.contains(&problem.kind.as_str());
         for problem in problems.iter().chain(&before).filter(should_log) {
-            if !before.contains(problem) {
+            if !is_listed(problem, &before) {
                 warn!("{problem}");
-            } else if !problems.contains(problem) {
+            } else if !is_listed(problem, &problems) {
                 info!("resolved: {}", problem.message);
             }
         }
     }
+}
+
+/// A problem stays the same while its measurement or its causes change.
+fn is_listed(problem: &HealthProblem, list: &[HealthProblem]) -> bool {
+    let varies = problem.latency_ms.is_some() || problem.kind == WRITES_FAILING;
+    list.iter().any(|other| {
+        other == problem || varies && (&other.kind, other.peer) == (&problem.kind, problem.peer)
+    })
 }

@@ -69,7 +69,8 @@ pub async fn readyz(
                another node";
     timeout(READY_TIMEOUT, read)
         .await
-        .map_err(|_| ApiError::new(ErrorKind::NotReady, message))??;
+        .unwrap_or_else(|_| Err(ApiError::new(ErrorKind::NotReady, message)))
+        .map_err(|err| health::explain_failed_read(&main.node, err))?;
     health::check_ready(&main).await?;
     probes::check_port(&etcd, call.remote.as_deref(), /* linearizable */ true).await?;
     Ok(text("ok\n".to_string()))

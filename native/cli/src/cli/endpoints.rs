@@ -106,6 +106,7 @@ impl Endpoints {
                 .map_err(|err| Failure::new("bad_endpoint", err.to_string()))?;
             check_port(url)?;
         }
+        raftwerk_net::client::connect::enable_localhost_fallback();
         let total = Duration::from_secs(u64::try_from(seconds).unwrap_or(1));
         let limits = Limits {
             total,
@@ -156,6 +157,13 @@ impl Endpoints {
     pub fn with_extra_time(&self, extra: Duration) -> Endpoints {
         let mut endpoints = self.clone();
         endpoints.limits.total += extra;
+        endpoints
+    }
+
+    /// The same endpoints, but connecting may take the whole timeout.
+    pub fn without_connect_timeout(&self) -> Endpoints {
+        let mut endpoints = self.clone();
+        endpoints.limits.connect = endpoints.limits.total;
         endpoints
     }
 

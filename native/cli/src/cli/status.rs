@@ -5,31 +5,23 @@
 //! node's cluster are reported as problems.
 
 mod absence;
+mod survey;
 mod table;
 
 use super::endpoints::{Endpoints, failure_from_response};
 use super::older_versions::unreported_problems;
 use super::output::{Failure, Output};
 use absence::PeerReports;
-use raftwerk_wire::client::health::{HealthProblem, Severity};
+use raftwerk_wire::client::health::{HealthProblem, Severity, failing_writes};
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{IsTerminal, stdout};
-use std::time::Duration;
+use survey::{Survey, member_url};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout_at};
-
-/// A node that does not respond within this time counts as unreachable.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// After a successful response, how long to wait for the remaining nodes.
-const STRAGGLER_WAIT: Duration = Duration::from_millis(700);
-/// The delay before retrying when no endpoint responded.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A node's status, or the reason why it is unavailable.
 type Report = Result<Status, NoStatus>;
@@ -71,7 +63,7 @@ struct Overview {
 
 /// `status`. Also returns whether the cluster has no problems other than warnings.
 pub async fn status(endpoints: &Endpoints) -> Result<(Output, bool), Failure> {
-    let mut overview = Overview::gather(endpoints, query_endpoints(endpoints).await?).await;
+    let mut overview = Overview::gather(endpoints, Survey::of_endpoints(endpoints).await?).await;
     // An older version omits some problems from its status, so ask for them separately.
     let unreported =
         unreported_problems(endpoints, &overview.freshest_url, &overview.freshest).await;
@@ -127,79 +119,6 @@ pub async fn health(endpoints: &Endpoints) -> Result<Output, Failure> {
     Err(Failure::new("unreachable", reasons.join("\n")))
 }
 
-/// Queries all endpoints, retrying until at least one responds.
-async fn query_endpoints(endpoints: &Endpoints) -> Result<BTreeMap<String, Report>, Failure> {
-    let deadline = Instant::now() + endpoints.timeout();
-    loop {
-        let reports = query_all(endpoints, endpoints.urls().iter().cloned()).await;
-        if reports.values().any(Result::is_ok) {
-            return Ok(reports);
-        }
-        for (url, report) in &reports {
-            if let Err(reason @ NoStatus::NeedsUser) = report {
-                return Err(Failure::new("unauthenticated", format!("{url}: {reason}")));
-            }
-        }
-        if Instant::now() + RETRY_INTERVAL >= deadline {
-            let reasons = reports.iter().filter_map(|(url, report)| {
-                let message = report.as_ref().err()?;
-                Some(format!("{url}: {message}"))
-            });
-            let reasons = reasons.collect::<Vec<_>>().join("\n");
-            let message =
-                format!("no endpoint responded, so the cluster state is unknown:\n{reasons}");
-            return Err(Failure::new("unreachable", message));
-        }
-        sleep(RETRY_INTERVAL).await;
-    }
-}
-
-/// Queries nodes concurrently. Once one responds, the rest get only a short grace period.
-async fn query_all(
-    endpoints: &Endpoints,
-    urls: impl Iterator<Item = String>,
-) -> BTreeMap<String, Report> {
-    let request_timeout = STATUS_TIMEOUT.min(endpoints.timeout());
-    let mut deadline = Instant::now() + request_timeout;
-    let mut reports = BTreeMap::new();
-    let mut queries = JoinSet::new();
-    for url in urls {
-        reports.insert(
-            url.clone(),
-            Err(NoStatus::Other("it does not respond".into())),
-        );
-        let endpoints = endpoints.clone();
-        queries.spawn(async move { (query_status(&endpoints, &url, request_timeout).await, url) });
-    }
-    while let Ok(Some(Ok((report, url)))) = timeout_at(deadline, queries.join_next()).await {
-        if report.is_ok() {
-            deadline = deadline.min(Instant::now() + STRAGGLER_WAIT);
-        }
-        reports.insert(url, report);
-    }
-    reports
-}
-
-async fn query_status(endpoints: &Endpoints, url: &str, request_timeout: Duration) -> Report {
-    let url = format!("{url}/v1/cluster");
-    let response = endpoints.get_once(&url, request_timeout).await;
-    let response = response.map_err(|err| NoStatus::Other(err.to_string()))?;
-    if response.status == 401 {
-        return Err(NoStatus::NeedsUser);
-    }
-    if !response.status.is_success() {
-        use ErrorKind::{Fenced, Starting, Stopping, Unhealthy};
-        let failure = failure_from_response(&response);
-        return Err(match failure.server_error {
-            Some(Fenced | Starting | Stopping | Unhealthy) => NoStatus::Failed(failure.detail),
-            _ => NoStatus::Other(failure.detail),
-        });
-    }
-    let status = serde_json::from_slice(&response.body);
-    status
-        .map_err(|err| NoStatus::Other(format!("the response is not from a Raftwerk node: {err}")))
-}
-
 /// Orders nodes by how up to date their view of the cluster is.
 fn rank(status: &Status) -> impl Ord + use<> {
     let is_active_member =
@@ -232,25 +151,28 @@ fn is_member(status: &Status, node: NodeId) -> bool {
 }
 
 impl Overview {
-    /// Builds the overview from the `reports` of the user's endpoints. The most up-to-date node may
+    /// Builds the overview from a `survey` of the user's endpoints. The most up-to-date node may
     /// list further members, so those are queried too, until no new member appears.
-    async fn gather(endpoints: &Endpoints, mut reports: BTreeMap<String, Report>) -> Overview {
-        let member_url = |member: &MemberStatus| member.url.trim_end_matches('/').to_string();
-        let (mut freshest_url, mut freshest) = most_up_to_date(&reports, /* cluster */ None);
+    async fn gather(endpoints: &Endpoints, mut survey: Survey) -> Overview {
+        let (mut freshest_url, mut freshest) =
+            most_up_to_date(&survey.reports, /* cluster */ None);
         loop {
             let member_urls = freshest.members.iter().map(member_url);
             let unqueried: Vec<String> = member_urls
-                .filter(|url| !url.is_empty() && !reports.contains_key(url))
+                .filter(|url| !url.is_empty() && !survey.reports.contains_key(*url))
+                .map(str::to_string)
                 .collect();
-            if unqueried.is_empty() {
+            if !unqueried.is_empty() {
+                survey.query(endpoints, unqueried).await;
+            } else if !survey.wait_for_distant_member(endpoints, &freshest).await {
                 break;
             }
-            reports.extend(query_all(endpoints, unqueried.into_iter()).await);
-            (freshest_url, freshest) = most_up_to_date(&reports, Some(&freshest.cluster));
+            (freshest_url, freshest) = most_up_to_date(&survey.reports, Some(&freshest.cluster));
         }
+        let reports = survey.reports;
         // A report counts for a member only if it comes from that node of this cluster.
         let row = |member: &MemberStatus| {
-            let report = reports.get(&member_url(member)).cloned();
+            let report = reports.get(member_url(member)).cloned();
             let report =
                 report.unwrap_or_else(|| Err(NoStatus::Other("its address is unknown".into())));
             let report = report.and_then(|status| {
@@ -321,6 +243,7 @@ impl Overview {
                 "Use only members' addresses in --endpoint.",
             ));
         }
+        failing_writes::add_causes(&mut all);
         all.sort();
         all.dedup();
         all

@@ -25,10 +25,15 @@ use raftwerk_kv::Store;
 use raftwerk_peers::{Links, Peers};
 use raftwerk_wire::frame::ChunkAck;
 use raftwerk_wire::ids::{GroupId, NodeId};
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tracing::warn;
+
+/// A slower fsync is logged, because a single one can cause an election.
+const SLOW_FSYNC: Duration = Duration::from_secs(1);
+const SLOW_FSYNC_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The writer threads shared by all groups of a node. They exit once no group uses them.
 pub struct Writers {
@@ -46,7 +51,12 @@ impl Writers {
         metrics: Arc<Metrics>,
         activity: Arc<Activity>,
     ) -> Writers {
-        let on_sync = move |took, writes| {
+        let next_warning = Cell::new(Instant::now());
+        let on_sync = move |took: Duration, writes| {
+            if took > SLOW_FSYNC && Instant::now() >= next_warning.get() {
+                next_warning.set(Instant::now() + SLOW_FSYNC_LOG_INTERVAL);
+                warn!("slow disk: a WAL write and its fsync took {took:.1?}");
+            }
             metrics.record_sync(took, writes);
             activity.syncs.add(took);
         };

@@ -2,7 +2,7 @@
 
 use super::NodeStats;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
-use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE};
+use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, failing_writes};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::ClusterMetrics;
 use std::collections::BTreeSet;
@@ -76,15 +76,31 @@ pub fn assess_nodes(
         reported.filter(|problem| ![PEER_UNREACHABLE, "no_leader"].contains(&&*problem.kind)),
     );
     problems.extend(responding.iter().flat_map(|stats| disk_warnings(stats)));
+    failing_writes::add_causes(problems);
     // Report each alarm once, for the whole cluster, because the node that raised it may be gone.
     for alarm in &metrics.alarms {
         let problem = match alarm.as_str() {
-            "NOSPACE" => HealthProblem::nospace_alarm(None),
+            "NOSPACE" => nospace_alarm(problems),
             _ => HealthProblem::corrupt_alarm(None),
         };
         problems.retain(|other| other.kind != problem.kind);
         problems.push(problem);
     }
+}
+
+/// The alarm is the headline, so it names the groups that have reached the quota.
+fn nospace_alarm(problems: &[HealthProblem]) -> HealthProblem {
+    let full = problems.iter().filter(|it| it.kind == "quota_exceeded");
+    // Their messages begin with the group's name.
+    let names = BTreeSet::from_iter(full.filter_map(|it| it.message.split(' ').next()));
+    let mut alarm = HealthProblem::nospace_alarm(None);
+    if let Some(first) = names.first() {
+        alarm.message += &match names.len() - 1 {
+            0 => format!(": {first} has reached its quota"),
+            more => format!(": {first} and {more} more have reached their quota"),
+        };
+    }
+    alarm
 }
 
 /// Adds a problem for each range (shard) that has a `problem_summary`, and sorts all problems.
@@ -227,6 +243,16 @@ mod tests {
             );
             assert_eq!(metrics.spare_voters, expected);
         }
+    }
+
+    #[test]
+    fn alarm_names_the_full_range() {
+        let full = Critical.problem("quota_exceeded", "users has reached --quota-bytes", "");
+        let message = nospace_alarm(&[full.clone(), full]).message;
+        assert!(
+            message.ends_with(": users has reached its quota"),
+            "{message}"
+        );
     }
 
     #[test]

@@ -114,7 +114,11 @@ pub fn find(mut reports: Vec<LinkReport>, now: u64) -> Vec<Outage> {
         outage.end.unwrap_or(outage.start) >= oldest
             && (outage.peer.is_none() || !is_explained(outage, &of_nodes, now))
     });
-    all.split_off(all.len().saturating_sub(MAX_LISTED))
+    // Beyond the limit, drop the oldest outages that have ended.
+    all.sort_by_key(|outage| outage.end.is_none());
+    let mut kept = all.split_off(all.len().saturating_sub(MAX_LISTED));
+    kept.sort_by_key(|outage| outage.start);
+    kept
 }
 
 /// Whether the failures of a link's ends account for its outage, or may yet turn out to.
@@ -175,6 +179,25 @@ mod tests {
             outages(&[1, 2], &[&frozen[..], &crashed[..]].concat()),
             ["S2 11..30", "S3 42.."]
         );
+    }
+
+    #[test]
+    fn ongoing_outage_outlives_many_brief_ones() {
+        let report = |node, peer, second: u64, is_up| LinkReport {
+            node,
+            peer,
+            at: second * 1_000,
+            is_up: Some(is_up),
+        };
+        let links = [(1, 2), (2, 3), (3, 4), (4, 1)];
+        let mut reports = links
+            .map(|(node, peer)| report(node, peer, 0, true))
+            .to_vec();
+        reports.push(report(1, 2, 1, false));
+        reports.extend((1..=120).map(|step| report(3, 4, 4 * step, step % 2 == 0)));
+        let outages = find(reports, 500_000);
+        assert_eq!(outages.len(), MAX_LISTED);
+        assert_eq!((outages[0].start, outages[0].end), (1_000, None));
     }
 
     #[test]

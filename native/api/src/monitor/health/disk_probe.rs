@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::time::{Duration, Instant};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 /// All versions ignore hidden files in a data directory.
@@ -17,19 +18,24 @@ const TOO_MANY_OPEN_FILES: [i32; 2] = [23, 24];
 /// Writes and syncs one byte every [`OVERDUE_SECONDS`] ticks.
 #[derive(Default)]
 pub struct DiskProbe {
-    running: Option<JoinHandle<io::Result<()>>>,
+    running: Option<JoinHandle<io::Result<Duration>>>,
     /// Ticks since the last write was due. It only exceeds [`OVERDUE_SECONDS`] while a write is hanging.
     seconds: usize,
     /// Why the last write failed, if the disk is at fault.
     pub error: Option<String>,
+    /// How long the fsync took, if one has finished since the previous tick.
+    pub latency: Option<Duration>,
 }
 
 impl DiskProbe {
     /// Call this once per second. Returns whether a write is overdue.
     pub async fn tick(&mut self, data: &Path, is_wal_idle: bool) -> bool {
         self.seconds += 1;
+        self.latency = None;
         if let Some(finished) = self.running.take_if(|write| write.is_finished()) {
-            let err = finished.await.ok().and_then(Result::err);
+            let result = finished.await.ok();
+            self.latency = result.iter().flatten().next().copied();
+            let err = result.and_then(Result::err);
             self.error = err.filter(is_disk_fault).map(|err| err.to_string());
         }
         if self.seconds >= OVERDUE_SECONDS && self.running.is_none() {
@@ -46,12 +52,14 @@ impl DiskProbe {
 }
 
 /// An fsync with nothing to write need not reach the device, so this dirties a page first.
-fn write(path: &Path) -> io::Result<()> {
+fn write(path: &Path) -> io::Result<Duration> {
     let mut options = File::options();
     options.write(true).create(true).truncate(false).mode(0o600);
     let mut file = options.open(path)?;
     file.write_all(b"\n")?;
-    file.sync_data()
+    let started = Instant::now();
+    file.sync_data()?;
+    Ok(started.elapsed())
 }
 
 /// Whether an error suggests a broken disk. Running out of file descriptors or space does not, and

@@ -1,4 +1,4 @@
-//! Detects a disk, a store or a follower that has stopped keeping up.
+//! Detects a disk, a store or a follower that has stopped keeping up, and a leader that cannot commit.
 //!
 //! Each is sampled once per second. It is overdue if it has not reached its target from [`OVERDUE_SECONDS`]
 //! samples ago.
@@ -7,12 +7,15 @@
 mod slowness;
 
 use super::disk_probe::DiskProbe;
-use super::{DISK_STALLED, NOT_READY, local_groups, name_of};
+use super::{NOT_READY, files, local_groups, name_of};
+use crate::limits::REQUEST_TIMEOUT;
 use crate::service::group::GroupHandle;
 use crate::service::groups::GroupRouter;
+use crate::service::local_node::LocalNode;
 use raftwerk_channels::inbox::PriorityEvent;
-use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::Degraded;
+use raftwerk_wire::client::health::failing_writes::{self, Obstacle};
+use raftwerk_wire::client::health::{DISK_STALLED, HealthProblem};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use slowness::Slowness;
 use std::collections::BTreeMap;
@@ -71,12 +74,31 @@ impl FollowerTargets {
     }
 }
 
+/// For how long a leader has had uncommitted entries without committing any.
+#[derive(Default)]
+struct CommitWait {
+    commit: u64,
+    samples: u64,
+}
+
+impl CommitWait {
+    /// Adds a sample. Returns whether the wait has outlasted a request, which proves that writes fail.
+    fn sample_is_failing(&mut self, commit: u64, last_index: u64) -> bool {
+        if std::mem::replace(&mut self.commit, commit) != commit || last_index <= commit {
+            self.samples = 0;
+        }
+        self.samples += u64::from(last_index > commit);
+        self.samples > REQUEST_TIMEOUT.as_secs()
+    }
+}
+
 /// The WAL writes that a replica must sync, and the commit index that it must apply.
 #[derive(Default)]
 struct ReplicaTargets {
     writes: Targets,
     synced: Targets,
     commit: Targets,
+    commit_wait: CommitWait,
     followers: FollowerTargets,
     /// The term at the previous sample, if the replica was the leader.
     led_term: Option<u64>,
@@ -92,6 +114,10 @@ struct Overdue {
     unapplied_groups: Vec<String>,
     /// For each node, the names of the groups in which it is a lagging follower of this node.
     followers: BTreeMap<NodeId, Vec<String>>,
+    /// The names of the groups that this node leads without committing.
+    failing_groups: Vec<String>,
+    /// The voters of those groups that do not store their entries.
+    obstacles: BTreeMap<NodeId, Obstacle>,
 }
 
 /// Samples all local replicas once per second, and publishes the problems. Never returns.
@@ -116,7 +142,9 @@ pub async fn run(groups: &GroupRouter, data_dir: &Path) {
         overdue.fsync |= is_probe_overdue;
         overdue.disk_error.clone_from(&probe.error);
         let mut problems = overdue.problems();
-        let slow_disk = slowness.sample_disk(groups.main.local().metrics.sync_totals());
+        problems.extend(overdue.failing_writes(&groups.node));
+        let sync_totals = groups.main.local().metrics.sync_totals();
+        let slow_disk = slowness.sample_disk(sync_totals, probe.latency);
         problems.extend(slow_disk.filter(|_| !overdue.fsync));
         let peers = &groups.node.peers;
         let election_min = Duration::from_micros(peers.timing().election_min.0);
@@ -147,7 +175,13 @@ impl ReplicaTargets {
         let previous_led_term = std::mem::replace(&mut self.led_term, led_term);
         if led_term.is_none() || led_term != previous_led_term {
             self.followers.matched.clear();
+            self.commit_wait = CommitWait::default();
             return;
+        }
+        let commit = progress.commit();
+        let is_failing = (self.commit_wait).sample_is_failing(commit, progress.last_index());
+        if is_failing {
+            overdue.failing_groups.push(name_of(group).to_string());
         }
         let cuts = peers.links.cuts();
         for member in group
@@ -163,11 +197,34 @@ impl ReplicaTargets {
                 let names = overdue.followers.entry(host).or_default();
                 names.push(name_of(group).to_string());
             }
+            if is_failing && member.is_voter && member.match_index <= commit {
+                let obstacle = if is_reachable {
+                    Obstacle::Unacknowledged
+                } else {
+                    Obstacle::Unreachable
+                };
+                overdue.obstacles.insert(host, obstacle);
+            }
         }
     }
 }
 
 impl Overdue {
+    fn failing_writes(&self, node: &LocalNode) -> Option<HealthProblem> {
+        let mut causes = Vec::from_iter(self.obstacles.clone());
+        // A node with missing files withholds its acknowledgments, although its disk may be fine.
+        if self.fsync && files::lost_files(node).is_none() {
+            causes.push((node.id, Obstacle::DiskStalled));
+        }
+        let has_ranges = !node.settings().ranges.ranges.is_empty();
+        let groups: &[String] = if has_ranges {
+            &self.failing_groups
+        } else {
+            &[]
+        };
+        (!self.failing_groups.is_empty()).then(|| failing_writes::problem(groups, &causes))
+    }
+
     fn problems(&self) -> Vec<HealthProblem> {
         let mut problems = Vec::new();
         if self.fsync || self.disk_error.is_some() {
@@ -208,6 +265,25 @@ mod tests {
         let mut targets = Targets::default();
         let due = [10, 20, 30, 40, 40, 40, 40].map(|target| targets.sample(target));
         assert_eq!(due, [0, 0, 0, 10, 20, 30, 40]);
+    }
+
+    /// The first second in which writes count as failing, given the commit index and the last index.
+    fn first_failure(indexes: impl Fn(u64) -> (u64, u64)) -> Option<u64> {
+        let mut wait = CommitWait::default();
+        (1..60).find(|second| {
+            let (commit, last_index) = indexes(*second);
+            wait.sample_is_failing(commit, last_index)
+        })
+    }
+
+    #[test]
+    fn writes_fail_only_if_an_entry_waits_longer_than_a_request() {
+        let idle = |_| (7, 7);
+        assert_eq!(first_failure(idle), None);
+        let commits_every_4_seconds = |second| (second / 4, second);
+        assert_eq!(first_failure(commits_every_4_seconds), None);
+        let stuck_from_second_20 = |second| (7, 7 + u64::from(second >= 20));
+        assert_eq!(first_failure(stuck_from_second_20), Some(25));
     }
 
     /// The first second in which a follower is reported, while one entry is committed per second.

@@ -4,7 +4,8 @@ use super::absence::{UNREACHABLE, nodes};
 use super::{NoStatus, Overview, Row};
 use crate::cli::output;
 use raftwerk_wire::client::MemberStatus;
-use raftwerk_wire::client::health::{HealthProblem, Severity};
+use raftwerk_wire::client::health::summary::summarize;
+use raftwerk_wire::client::health::{HealthProblem, Severity, WRITES_FAILING};
 use serde_json::{Value, json};
 
 /// Scripts depend on the piped wording, so only a terminal gets the clearer labels.
@@ -19,14 +20,21 @@ const TERMINAL_HEADER: [&str; 11] =
 impl Overview {
     /// The human-readable status: a summary line, the member table and one line per problem.
     pub(super) fn render(&self, is_terminal: bool) -> String {
-        let leader_summary = match self.freshest.leader {
+        let problems = self.problems();
+        let mut leader_summary = match self.freshest.leader {
             Some(leader) if is_terminal => format!("the leader is node {leader}"),
             Some(leader) => format!("node {leader} leads"),
             None => "NO LEADER: writes and linearizable reads fail".to_string(),
         };
+        let failing = problems.iter().find(|it| it.kind == WRITES_FAILING);
+        if let Some(problem) = failing.filter(|_| self.freshest.leader.is_some()) {
+            let effect = problem.message.split(": ").next().unwrap_or_default();
+            leader_summary += &format!(", but {}", effect.replacen("Writes", "writes", 1));
+        }
         let mut text = format!("cluster {}: {leader_summary}\n", self.freshest.cluster);
         text.push_str(&table(&self.rows, is_terminal));
-        for problem in self.problems() {
+        for summary in summarize(&problems, &nodes) {
+            let problem = summary.problem;
             let is_unchecked = |row: &Row| {
                 Some(row.member.id) == problem.node
                     && row.is_running()
@@ -40,10 +48,15 @@ impl Overview {
                 | "wrong_endpoint" => String::new(),
                 _ => format!("{:?}: ", problem.severity).to_uppercase(),
             };
-            let node = problem
-                .node
-                .map_or(String::new(), |id| format!("node {id}: "));
-            text.push_str(&format!("{severity}{node}{problem}\n"));
+            let subject = match &summary.nodes[..] {
+                [] => String::new(),
+                ids => format!("{}: ", nodes(ids)),
+            };
+            let merged = HealthProblem {
+                message: summary.message,
+                ..problem.clone()
+            };
+            text.push_str(&format!("{severity}{subject}{merged}\n"));
         }
         for report in self.rows.iter().flat_map(|row| &row.report) {
             text.extend(
@@ -158,7 +171,8 @@ impl Row {
         let problems = self.problems().into_iter();
         problems
             .filter(|problem| {
-                problem.severity != Severity::Warning && problem.kind != "not_participating"
+                problem.severity != Severity::Warning
+                    && !["not_participating", WRITES_FAILING].contains(&problem.kind.as_str())
             })
             .filter(|problem| problem.node == Some(self.member.id) && !problem.concerns_peer())
             .map(|problem| problem.message)

@@ -2,7 +2,9 @@
 
 use super::table::table;
 use super::*;
+use raftwerk_wire::client::health::failing_writes::Obstacle;
 use raftwerk_wire::ids::NodeId;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The cluster's current term.
@@ -126,7 +128,7 @@ async fn rolling_upgrade_is_reported() {
                 }),
             ),
         ];
-        let overview = Overview::gather(&endpoints, statuses.into()).await;
+        let overview = Overview::gather(&endpoints, Survey::from_iter(statuses)).await;
         let text = overview.render(PIPED);
         // The notice ends with the nodes to upgrade, which is only node 1.
         let warned = text.contains("above feature level 2 is written") && text.ends_with(": 1\n");
@@ -284,6 +286,60 @@ async fn node_of_another_cluster_is_not_a_member() {
     );
 }
 
+/// Responds after `delay` with each of `statuses` in turn, and then keeps repeating the last.
+fn serve(listener: tokio::net::TcpListener, delay: Duration, mut statuses: Vec<Status>) {
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let _ = stream.read(&mut [0; 1024]).await;
+            tokio::time::sleep(delay).await;
+            let json = serde_json::to_string(&statuses[0]).unwrap();
+            statuses.drain(..usize::from(statuses.len() > 1));
+            let head = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length";
+            let response = format!("{head}: {}\r\n\r\n{json}", json.len());
+            let _ = stream.write_all(response.as_bytes()).await;
+        }
+    });
+}
+
+/// Runs `status` against the given nodes of two. Node 2 responds after `delay`. In its successive
+/// responses, node 1 says whether it is `connected` to node 2. Returns whether node 2 was checked.
+async fn checks_node_2(endpoint_ids: &[usize], delay: Duration, connected: &[bool]) -> bool {
+    let bind = async || tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (near, far) = (bind().await, bind().await);
+    let urls = [&near, &far].map(|it| format!("http://{}", it.local_addr().unwrap()));
+    let status_of = |node, connected| {
+        let mut status = report(node, TERM, LED_BY_1);
+        for (member, url) in status.members.iter_mut().zip(&urls) {
+            member.url.clone_from(url);
+            member.connected = connected;
+        }
+        status
+    };
+    let statuses = connected.iter().map(|connected| status_of(1, *connected));
+    serve(near, Duration::ZERO, statuses.collect());
+    serve(far, delay, vec![status_of(2, true)]);
+    let endpoints = Vec::from_iter(endpoint_ids.iter().map(|id| urls[id - 1].clone()));
+    let endpoints = Endpoints::new(&endpoints, /* seconds */ 60).unwrap();
+    let started = Instant::now();
+    let (output, _) = status(&endpoints).await.unwrap();
+    assert!(started.elapsed() < endpoints.timeout());
+    output.json["nodes"][1]["reachable"] == true
+}
+
+#[tokio::test]
+async fn distant_member_is_awaited_while_a_peer_is_connected_to_it() {
+    let far = Duration::from_secs(3);
+    let never = Duration::from_secs(3_600);
+    let checked = tokio::join!(
+        checks_node_2(&[1], far, &[true]),
+        checks_node_2(&[1, 2], far, &[true]),
+        checks_node_2(&[2], far, &[true]),
+        checks_node_2(&[1], never, &[false]),
+        checks_node_2(&[1, 2], never, &[true, false]),
+    );
+    assert_eq!(checked, (true, true, true, false, false));
+}
+
 /// The only endpoint is a removed node. It lists the remaining members, including the leader.
 #[tokio::test]
 async fn members_are_discovered_through_a_removed_node() {
@@ -296,24 +352,14 @@ async fn members_are_discovered_through_a_removed_node() {
         }],
         ..status
     };
-    let leader_json =
-        serde_json::to_string(&with_only_member_1(report(1, TERM, LED_BY_1))).unwrap();
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let _ = stream.read(&mut [0; 1024]).await;
-            let head = format!(
-                "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n",
-                leader_json.len()
-            );
-            let _ = stream.write_all((head + &leader_json).as_bytes()).await;
-        }
-    });
+    let leader = with_only_member_1(report(1, TERM, LED_BY_1));
+    serve(listener, Duration::ZERO, vec![leader]);
     let excluded = with_only_member_1(Status {
         removed: true,
         ..report(3, MUCH_HIGHER_TERM, NO_LEADER)
     });
     let endpoints = Endpoints::new(&["http://h:3".to_string()], /* seconds */ 5).unwrap();
-    let statuses = BTreeMap::from([("http://h:3".to_string(), Ok(excluded))]);
+    let statuses = Survey::from_iter([("http://h:3".to_string(), Ok(excluded))]);
     let overview = Overview::gather(&endpoints, statuses).await;
     assert_eq!(
         (overview.freshest_url, overview.freshest.leader),
@@ -337,7 +383,7 @@ async fn through_tunnel(connected: &[u64], change: fn(&mut Status)) -> Overview 
     let refused = |id| (member(id).url, Err(NoStatus::Other("refused".into())));
     let mut reports = BTreeMap::from([1, 2, 3].map(refused));
     reports.insert(tunnel, Ok(status));
-    Overview::gather(&endpoints, reports).await
+    Overview::gather(&endpoints, Survey::from_iter(reports)).await
 }
 
 #[tokio::test]
@@ -407,4 +453,37 @@ async fn starting_member_is_not_told_to_start() {
     let text = overview.render(PIPED);
     let line = "node 3: it responds with an error: it is starting. Check its log";
     assert!(text.contains(line) && !text.contains("replace"), "{text}");
+}
+
+/// The overview of nodes 1 and 2, which report these problems.
+async fn with_problems(problems: [HealthProblem; 2]) -> Overview {
+    let endpoints = Endpoints::new(&[member(1).url], TIMEOUT_SECONDS).unwrap();
+    let reports = (1..).zip(problems).map(|(id, problem)| {
+        let mut status = report(id, TERM, LED_BY_1);
+        status.problems.push(problem.on(NodeId(id)));
+        (member(id).url, Ok(status))
+    });
+    Overview::gather(&endpoints, reports.collect()).await
+}
+
+#[tokio::test]
+async fn failing_writes_are_in_the_first_line_and_name_the_disk() {
+    let failing = failing_writes::problem(&[], &[(NodeId(2), Obstacle::Unacknowledged)]);
+    let stalled = Severity::Degraded.problem("disk_stalled", "an fsync hangs", "");
+    let text = with_problems([failing, stalled]).await.render(PIPED);
+    assert!(
+        text.starts_with("cluster c: node 1 leads, but writes fail\n")
+            && text.contains("\nCRITICAL: Writes fail: node 2's disk has stalled. Check"),
+        "{text}"
+    );
+}
+
+#[tokio::test]
+async fn equal_warnings_are_one_line_but_stay_apart_in_json() {
+    let slow = Severity::Warning.problem("fsync_slow", "its fsyncs take about 2 s", "Check.");
+    let overview = with_problems([slow.clone(), slow]).await;
+    let text = overview.render(PIPED);
+    let line = "http://h:2\nWARNING: nodes 1 and 2: fsyncs take about 2 s. Check.\n";
+    assert!(text.ends_with(line), "{text}");
+    assert_eq!(overview.json()["problems"][1]["node"], 2);
 }
