@@ -70,7 +70,7 @@ pub fn find(history: &LiveHistory, replicas: &Replicas, now: u64) -> Vec<Absence
         } else {
             Verdict::Unreachable
         };
-        let outage = before_election(outage, &losses);
+        let outage = before_election(history, outage, &losses);
         Absence {
             outage,
             verdict,
@@ -149,11 +149,12 @@ fn reported(history: &LiveHistory, replicas: &Replicas, now: u64) -> impl Iterat
         .filter(|outage| outage.peer.is_none())
         .filter_map(move |outage| {
             let node = replicas.replica_on(outage.node);
-            let last_seen = history.state_at(node, now).and_then(|node| node.last_seen);
+            let state = history.state_at(node, now);
+            let reported_at = state.and_then(|node| node.reported_at.or(node.last_seen));
             // Metrics are older than reports, so they may list a node that has come back.
             let is_current = outage.end.is_some()
-                || last_seen.is_none_or(|seen| {
-                    seen + MAX_SILENCE < now && seen < outage.start.saturating_add(MAX_SILENCE)
+                || reported_at.is_none_or(|at| {
+                    at + MAX_SILENCE < now && at < outage.start.saturating_add(MAX_SILENCE)
                 });
             let outage = Outage { node, ..*outage };
             (is_current && !is_injected(history, &outage, now)).then_some(outage)
@@ -185,18 +186,19 @@ fn has_stopped(
     let mut crashes = history.crashes.iter();
     let was_crashed =
         crashes.any(|crash| crash.node == id && crash.at.abs_diff(outage.start) <= TOLERANCE);
-    // A firewall can refuse connections too. Then the same process reports again.
+    // A firewall can refuse connections too. Then the same process reports again. `last_seen` cannot
+    // show that, because a busy page may read the last report of a dead node much later.
     let has_survived = (history
         .state_at(id, outage.start)
         .zip(history.state_at(id, u64::MAX)))
     .is_some_and(|(old, new)| {
-        old.boot == new.boot && new.last_seen > Some(outage.start + TOLERANCE)
+        old.boot == new.boot && new.reported_at > Some(outage.start + TOLERANCE)
     });
     let term = history
         .most_current_state(u64::MAX)
         .map_or(0, |view| view.term);
     let was_replaced =
-        |loss: &LeaderLoss| loss.is_refusal && loss.term < term && loss.concerns(outage);
+        |loss: &LeaderLoss| loss.is_refusal && loss.term < term && loss.concerns(history, outage);
     has_booted || was_crashed || !has_survived && losses.iter().any(was_replaced)
 }
 

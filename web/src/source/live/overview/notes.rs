@@ -20,6 +20,7 @@ pub const TOLERANCE: u64 = 2_000_000;
 const REPORT_DELAY: u64 = 500_000;
 
 /// The first campaign against the leader of a term. The IDs are replica IDs.
+#[derive(Clone, Copy)]
 pub struct LeaderLoss {
     at: u64,
     leader: u64,
@@ -30,8 +31,16 @@ pub struct LeaderLoss {
 }
 
 impl LeaderLoss {
-    pub fn concerns(&self, outage: &Outage) -> bool {
-        self.leader == outage.node && self.at.abs_diff(outage.start) <= TOLERANCE
+    pub fn concerns(&self, history: &LiveHistory, outage: &Outage) -> bool {
+        // A busy page dates an outage poorly, but knows whether the leader reported in between.
+        let is_same_silence = || {
+            let state = history.state_at(self.leader, self.at.max(outage.start));
+            let reported_at = state.and_then(|node| node.reported_at);
+            outage.end.is_none_or(|end| self.at < end)
+                && reported_at.is_some_and(|at| at < self.at.min(outage.start) + REPORT_DELAY)
+        };
+        self.leader == outage.node
+            && (self.at.abs_diff(outage.start) <= TOLERANCE || self.is_refusal && is_same_silence())
     }
 }
 
@@ -84,8 +93,8 @@ pub fn marks(history: &LiveHistory, replicas: &Replicas, journal: &Journal, now:
 
 /// A failover takes milliseconds, which is less than the error between clocks. A leader's outage had
 /// certainly begun when a follower campaigned because of it.
-pub fn before_election(outage: Outage, losses: &[LeaderLoss]) -> Outage {
-    let caused = losses.iter().filter(|loss| loss.concerns(&outage));
+pub fn before_election(history: &LiveHistory, outage: Outage, losses: &[LeaderLoss]) -> Outage {
+    let caused = losses.iter().filter(|loss| loss.concerns(history, &outage));
     let start = caused
         .map(|loss| loss.at.saturating_sub(1))
         .fold(outage.start, u64::min);
@@ -141,12 +150,16 @@ pub fn leader_losses(history: &LiveHistory) -> Vec<LeaderLoss> {
                 term,
                 is_refusal: matches!(event.kind, Kind::StartedPreVote { .. }),
             };
-            if by_term.get(&term).is_none_or(|first| loss.at < first.at)
-                && !follows_after(node, term, record.at)
-                && !had_stepped_down(history, &loss)
-            {
-                by_term.insert(term, loss);
+            if follows_after(node, term, record.at) || had_stepped_down(history, &loss) {
+                continue;
             }
+            let first = by_term.entry(term).or_insert(loss);
+            // On a busy host, one follower may time out just before another is refused.
+            let is_refusal = first.is_refusal || loss.is_refusal;
+            if loss.at < first.at {
+                *first = loss;
+            }
+            first.is_refusal = is_refusal;
         }
     }
     by_term.into_values().collect()
@@ -163,11 +176,17 @@ fn had_stepped_down(history: &LiveHistory, loss: &LeaderLoss) -> bool {
 
 /// Whether a node returned to the leader of `term`, as one does that was itself frozen or cut off.
 fn follows_after(node: &NodeHistory, term: u64, time: u64) -> bool {
-    let later = node
-        .states()
-        .iter()
-        .filter(|state| state.at > time + REPORT_DELAY);
+    let after = time + REPORT_DELAY;
+    // The start of a state proves nothing. A stream that closes or opens repeats the last report.
+    let states = node.states().iter().map(|state| &state.node);
+    let later = states.filter(|state| state.reported_at > Some(after));
     later
-        .filter_map(|state| state.node.reported_state())
+        .filter_map(|state| state.reported_state())
         .any(|view| view.term == term && view.role == Role::Follower && view.leader.is_some())
+        || node.events().notable().any(|record| {
+            let event = &record.event.event;
+            matches!(event.kind, Kind::FoundLeader { .. })
+                && event.term.0 == term
+                && record.at.min(event.at.0) > after
+        })
 }
