@@ -111,7 +111,12 @@ impl App {
             Action::StartLoad => start_load(&self.lock.load, &self.cached_metrics()),
             Action::Replay(action) => self.control_replay(ctx, action),
             Action::Inspect => self.open_tab(Tab::Inspect),
-            Action::MoveNode { node, at } => Rc::make_mut(&mut self.stage.layout).put(node, at),
+            Action::MoveNode { node, at } => {
+                let members = Vec::from_iter(self.feed.view.nodes.iter().map(|card| card.id));
+                let layout = Rc::make_mut(&mut self.stage.layout);
+                layout.evict_former(&members);
+                layout.put(node, at);
+            }
             Action::ResetLayout => self.stage.layout = Rc::default(),
             Action::Theme(theme) => self.prefs.set_theme(theme),
             Action::SetCharacterKeys(on) => {
@@ -286,6 +291,10 @@ impl App {
         }
         let outcome = self.shared.borrow_mut().cluster_mut().intervene(action);
         if outcome.is_ok() {
+            let caps = self.caps();
+            if caps.is_live() {
+                self.stage.draft.borrow_mut().on_sent(action, caps);
+            }
             self.capture_replay(ctx, action);
         }
         self.show_outcome(ctx, outcome.map_err(UserError::new));

@@ -142,9 +142,13 @@ impl App {
 
     /// Renders the tabs and the open tab's panel. Falls back to the first tab.
     pub fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab]) -> Html {
-        let (advanced, basic): (Vec<Tab>, Vec<Tab>) = tabs
+        let (mut advanced, mut basic): (Vec<Tab>, Vec<Tab>) = tabs
             .iter()
             .partition(|tab| TABS[FIRST_ADVANCED_TAB..].contains(tab));
+        // A single tab needs no second row.
+        if advanced.len() == 1 {
+            basic.append(&mut advanced);
+        }
         let shown = Some(self.panels.tab)
             .filter(|tab| tabs.contains(tab))
             .unwrap_or(tabs[0]);

@@ -107,9 +107,17 @@ impl Replicas {
         for replica in &mut self.known {
             replica.is_retired |= range.has_retired(ReplicaId(replica.id));
         }
-        // Forget the oldest replicas beyond the limit.
-        self.known
-            .drain(..self.known.len().saturating_sub(MAX_REPLICAS));
+        self.evict_retired();
+    }
+
+    /// Beyond the limit, forgets the oldest retired replicas.
+    fn evict_retired(&mut self) {
+        let mut excess = self.known.len().saturating_sub(MAX_REPLICAS);
+        self.known.retain(|replica| {
+            let is_evicted = replica.is_retired && excess > 0;
+            excess -= usize::from(is_evicted);
+            !is_evicted
+        });
     }
 
     /// The URL form: the range's name, then the node of each replica in ID order, with `-` if the
@@ -428,6 +436,19 @@ mod tests {
             History::of_run(&cluster.run_of(GroupId(range_group))),
             replicas,
         )
+    }
+
+    #[test]
+    fn oldest_replica_outlives_many_moves_of_another() {
+        let mut replicas = Replicas::of("carts");
+        replicas.known.extend((1..=100).map(|id| Replica {
+            id,
+            node: id + 6,
+            is_retired: id > 1,
+        }));
+        replicas.evict_retired();
+        assert_eq!(replicas.known.len(), MAX_REPLICAS);
+        assert_eq!([1, 100].map(|id| replicas.node(id)), [7, 106]);
     }
 
     #[test]

@@ -109,14 +109,29 @@ impl Draft {
         if caps.is_live() && value.is_empty() {
             return Action::Toast(t!("own.needs_value").to_string());
         }
-        let number = value.parse().ok().filter(|_| self.counts_up(caps));
         let action = send(view, node, Op::Put { key, value });
-        // `send` returns a toast instead of `Intervene` if it rejects the request.
-        if let (Action::Intervene(_), Some(number)) = (&action, number) {
+        // `send` returns a toast instead of `Intervene` if it rejects the request. A real cluster may
+        // still need a confirmation.
+        if let Action::Intervene(request) = &action
+            && !caps.is_live()
+        {
+            self.on_sent(request, caps);
+        }
+        action
+    }
+
+    /// Counts up, if a number was written.
+    pub fn on_sent(&mut self, request: &SimAction, caps: Capabilities) {
+        if let SimAction::Request {
+            op: Op::Put { value, .. },
+            ..
+        } = request
+            && let Ok(number) = value.parse()
+            && self.counts_up(caps)
+        {
             self.value = None;
             self.last_number = number;
         }
-        action
     }
 
     /// Reads through `node`.
@@ -142,8 +157,8 @@ fn send(view: &ClusterView, node: u64, op: Op) -> Action {
 mod tests {
     use super::*;
 
-    /// Selects Write on a real cluster that others write to, and returns what is sent.
-    fn write(draft: &mut Draft) -> Option<String> {
+    /// Selects Write on a real cluster that others write to, and returns what is to be confirmed.
+    fn propose(draft: &mut Draft) -> Option<SimAction> {
         let mut node = crate::model::entry::tests::node(1, 0, &[]);
         node.view.as_mut().unwrap().store.revision = 4_088;
         let client = raftwerk_wire::view::ClientView {
@@ -158,9 +173,25 @@ mod tests {
             ..ClusterView::default()
         };
         match draft.write(&view, Capabilities::LIVE, ANY_NODE) {
-            Action::Intervene(SimAction::Request { op, .. }) => Some(op.to_string()),
+            Action::Intervene(request) => Some(request),
             _ => None,
         }
+    }
+
+    fn write(draft: &mut Draft) -> Option<String> {
+        let request = propose(draft)?;
+        draft.on_sent(&request, Capabilities::LIVE);
+        match request {
+            SimAction::Request { op, .. } => Some(op.to_string()),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn an_unconfirmed_write_does_not_count() {
+        let mut draft = Draft::default();
+        assert!(propose(&mut draft).is_some());
+        assert_eq!(write(&mut draft).unwrap(), "put demo/x=1");
     }
 
     #[test]

@@ -129,10 +129,10 @@ fn choice(text: &'static str, is_chosen: bool, onclick: Callback<MouseEvent>) ->
 
 /// Renders a query error with advice on what happens next.
 fn failed(failure: &QueryError) -> Html {
-    let next = match failure.status {
-        401 => t!("data.sign_in_again"),
-        _ if failure.is_final() => "",
-        _ => t!("data.retrying"),
+    let next = if failure.is_final() {
+        ""
+    } else {
+        t!("data.retrying")
     };
     let text = t!("data.failed", why = failure.message, next);
     html! { <p class="wrong" role="alert">{ text }</p> }

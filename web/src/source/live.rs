@@ -75,7 +75,7 @@ use crate::model::live::Journal;
 use crate::model::replicas::Replicas;
 use aggregator::Aggregator;
 use clients::ClientTable;
-use clock::{PAGE_LOAD_TIME, page_load_unix_time};
+use clock::{PAGE_LOAD_TIME, WallClock, page_load_unix_time};
 use connection::MIN_RETRY_DELAY_MS;
 use cursor::Cursor;
 use gloo_timers::callback::{Interval, Timeout};
@@ -159,9 +159,7 @@ struct Inner {
     gap_start: Cell<Option<u64>>,
     /// Whether the initial backfill has finished or failed.
     is_backfilled: Cell<bool>,
-    /// The page load time in Unix microseconds. It is corrected to the cluster's clock once that is
-    /// known, so that a link refers to the same time in every browser.
-    page_loaded_at: Cell<u64>,
+    wall_clock: RefCell<WallClock>,
     /// The time in the URL that opened the page, in Unix milliseconds. The view seeks to it once
     /// the backfill has finished.
     pending_seek: Cell<Option<u64>>,
@@ -377,7 +375,7 @@ impl Inner {
             // Everything before the page load is missing until the first backfill.
             gap_start: Cell::new(Some(0)),
             is_backfilled: Cell::new(false),
-            page_loaded_at: Cell::new(page_load_unix_time()),
+            wall_clock: RefCell::new(WallClock::new(page_load_unix_time())),
             pending_seek: Cell::default(),
             last_rejection: RefCell::default(),
             changed,

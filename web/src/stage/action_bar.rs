@@ -100,20 +100,29 @@ impl Stage {
         // In the picture of the ranges, the key decides where a request goes.
         let names_node = props.picture.is_none() && node != ANY_NODE;
         let draft = self.draft.borrow();
-        html! { <>
+        let write = html! {
             <button data-action="write" class={suggests_write.then_some("primary")} title={names_node.then(|| t!("stage.write_to", node = writer))}
                 onclick={link.callback(move |_| Msg::Write(writer))}>
                 if let Some(node) = hinted { { t!("advice.write_to", node) } } else { { t!("stage.write") }{ target.clone() } }
             </button>
+        };
+        let pair = html! {
             <div class="pair">
                 { field("key", t!("kv.key"), draft.key(props.caps), Msg::Key, on_key_enter) }
-                <span aria-hidden="true">{ "=" }</span>
+                <span aria-hidden="true">{ if props.caps.is_live() { "\u{2190}" } else { "=" } }</span>
                 { field("value", t!("kv.value"), draft.value(props.target_view(), props.caps), Msg::Value, Msg::Write) }
             </div>
+        };
+        let read = html! {
             <button data-action="read" class={(suggestion == Some(Suggestion::Read)).then_some("primary")} title={names_node.then(|| t!("stage.read_from", node))}
                 onclick={link.callback(move |_| Msg::Read(node))}>{ t!("stage.read") }{ target }</button>
-            if props.caps.is_live() { { read_mode_menu(ctx, draft.read_mode) } }
-        </> }
+        };
+        if props.caps.is_live() {
+            // Beside Read, `key = value` would look like its result.
+            html! { <>{ read }{ read_mode_menu(ctx, draft.read_mode) }{ pair }{ write }</> }
+        } else {
+            html! { <>{ write }{ pair }{ read }</> }
+        }
     }
 }
 

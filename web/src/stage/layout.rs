@@ -27,6 +27,13 @@ impl Layout {
         self.0.insert(node, (thousandths(x), thousandths(y)));
     }
 
+    /// At the limit of a link, forgets the nodes that are no longer `members`.
+    pub fn evict_former(&mut self, members: &[u64]) {
+        if self.0.len() >= MAX_NODES {
+            self.0.retain(|node, _| members.contains(node));
+        }
+    }
+
     /// A moved node's position, as fractions of the stage's size.
     #[must_use]
     pub fn of(&self, node: u64) -> Option<(f64, f64)> {
@@ -68,6 +75,17 @@ impl Layout {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn link_keeps_the_positions_of_members_after_many_replacements() {
+        let mut layout = Layout::default();
+        for node in 1..100 {
+            layout.evict_former(&[1, node]);
+            layout.put(node, (0.5, 0.5));
+        }
+        let parsed = Layout::parse(&layout.to_text());
+        assert!(parsed.of(1).is_some() && parsed.of(99).is_some());
+    }
 
     #[test]
     fn layout_round_trips_through_text() {

@@ -36,11 +36,30 @@ fn mark_up(
     let mut copied_to = 0;
     for (range, name) in find(text) {
         if let Some((kind, color)) = style(&name) {
-            parts.push(Html::from(&text[copied_to..range.start]));
+            parts.push(keep_units(&text[copied_to..range.start]));
             copied_to = range.end;
             parts.push(
                 html! { <b class={classes!("name", color)} data-names={kind}>{ &text[range] }</b> },
             );
+        }
+    }
+    parts.push(keep_units(&text[copied_to..]));
+    parts.into_iter().collect()
+}
+
+/// A text that does not wrap between a number and its unit of time.
+pub fn keep_units(text: &str) -> Html {
+    let mut parts = Vec::new();
+    let mut copied_to = 0;
+    for (space, _) in text.match_indices(' ') {
+        let number = text[..space].trim_end_matches(|c: char| c.is_ascii_digit());
+        let mut words = text[space + 1..].split(|c: char| !c.is_alphanumeric());
+        if let Some(unit @ ("ms" | "s" | "min")) = words.next()
+            && number.len() < space
+        {
+            parts.push(Html::from(&text[copied_to..number.len()]));
+            copied_to = space + 1 + unit.len();
+            parts.push(html! { <data style="white-space:nowrap">{ &text[number.len()..copied_to] }</data> });
         }
     }
     parts.push(Html::from(&text[copied_to..]));

@@ -29,7 +29,7 @@ async fn open((play, url): (Raftwerk, String)) -> Result<(Raftwerk, String, Brow
 }
 
 /// Sets an input's value and fires its `input` event.
-async fn fill(browser: &Browser, id: &str, text: &str) -> Result<()> {
+pub async fn fill(browser: &Browser, id: &str, text: &str) -> Result<()> {
     let script = format!(
         "const field = document.getElementById('{id}'); if (!field) return false; \
          field.value = {}; field.dispatchEvent(new Event('input', {{bubbles: true}})); return true",

@@ -69,7 +69,7 @@ async fn check(fault: Fault, victim: Victim) -> Result<()> {
     let (began, ended) = match fault {
         Fault::CutOff => ("was cut off", "The network healed".to_string()),
         Fault::Kill => ("went down", format!("S{node} came back")),
-        Fault::Freeze => ("was unreachable", format!("S{node} came back")),
+        Fault::Freeze => ("became unreachable", format!("S{node} came back")),
     };
     let outcome = match victim {
         Victim::Leader => ", and S. took over in .*",
@@ -77,7 +77,7 @@ async fn check(fault: Fault, victim: Victim) -> Result<()> {
     };
     // Only its restart shows that a follower had stopped.
     let at_first = match (fault, victim) {
-        (Fault::Kill, Victim::Follower) => "was unreachable",
+        (Fault::Kill, Victim::Follower) => "became unreachable",
         _ => began,
     };
     wait_for_feed(&browser, &[format!("S{node} {at_first}{outcome}")]).await?;

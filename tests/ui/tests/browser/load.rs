@@ -75,7 +75,6 @@ async fn stream_is_flow_controlled_and_sampled_under_load() -> Result<()> {
     ensure!(count("drawn") <= 12 && spy["lost"] == false, "{spy}");
 
     // Routine events are hidden until the user asks for them.
-    browser.click("#tab-more").await?;
     browser.click("#tab-events").await?;
     let lines = "return document.querySelector('.events').textContent";
     let lines = browser.script(lines).await?.to_string();

@@ -101,6 +101,29 @@ async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> R
 }
 
 #[tokio::test]
+async fn a_result_is_visible_beside_any_panel_and_at_any_size() -> Result<()> {
+    let (_nodes, _, browser) = open().await?;
+    let is_visible = |text: &str| {
+        format!(
+            "const result = document.getElementById('own-result'); \
+             if (!result?.textContent.includes('{text}')) return false; \
+             const box = result.getBoundingClientRect(); \
+             return result.contains(document.elementFromPoint(box.x + 20, box.bottom - 4))"
+        )
+    };
+    browser.click("#tab-node").await?;
+    browser.click("[data-action=write]").await?;
+    browser.click("#confirm").await?;
+    browser.wait_for(&is_visible("You wrote demo/x=1")).await?;
+    browser.click("#tab-events").await?;
+    browser.click("[data-action=read]").await?;
+    let has_read = is_visible("You read demo/x: 1");
+    browser.wait_for(&has_read).await?;
+    browser.resize(Viewport::PHONE).await?;
+    browser.wait_for(&has_read).await.map(drop)
+}
+
+#[tokio::test]
 async fn a_slow_request_does_not_cancel_a_replay() -> Result<()> {
     let (_nodes, _, browser) = open().await?;
     browser.script("const send = fetch; window.fetch = (path, init) => \

@@ -1,5 +1,6 @@
 //! Signing in to a node's console, and the cluster's identity in the header and tab title.
 
+use crate::data::fill;
 use crate::history::leader;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, cli, cluster, until};
@@ -94,15 +95,34 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         |health| format!("return /^{health} · [0-9a-f]+ · root · 127.0.0.1/.test(document.title)");
     browser.wait_for(&title("Healthy")).await?;
 
-    // Changing the password invalidates the session.
+    // Changing the password ends the login, but not an edit.
+    browser.click("#data-keys [href$='key=city']").await?;
+    browser.click("#arm").await?;
+    browser.click("#data-edit").await?;
+    fill(&browser, "data-value", "Bern").await?;
     let change = json!({"do": "set_password", "user": "root", "password": "changed"});
     browser
         .script(&format!(
             "return fetch('v1/access', {{method: 'POST', body: '{change}'}}).then(r => r.ok)"
         ))
         .await?;
+    browser.find("#sign-in-again").await?;
+    browser.click("#data-save").await?;
+    browser.wait_for_text("#data-now", "Sign in again").await?;
     browser.click("#sign-in-again").await?;
+    browser.sign_in("root", "wrong").await?;
+    browser.wait_for_text("#error", "Wrong user").await?;
     browser.sign_in("root", "changed").await?;
+    browser.wait_for(&title("Healthy")).await?;
+    browser.click("#data-save:enabled").await?;
+    browser.wait_for_text("#data-keys", "Bern").await?;
+    // A sign-out in another tab discards an edit.
+    browser.click("#data-edit").await?;
+    fill(&browser, "data-value", "secret").await?;
+    browser
+        .script("localStorage.setItem('raftwerk-signed-out', 'now')")
+        .await?;
+    browser.find("#data-edit").await?;
     browser.click("#tab-cluster").await?;
     browser.wait_for(&title("Healthy")).await?;
     nodes.kill(3);

@@ -29,6 +29,8 @@ pub struct ConsoleState {
     pub data_location: DataLocation,
     pub data_search: String,
     drafts: Drafts,
+    /// The [`endpoint::sign_outs`] that preceded these drafts.
+    sign_outs: u64,
     pub demo_key: DemoKeyCheck,
     pub poller: Handle<Poller>,
 }
@@ -76,6 +78,16 @@ impl App {
             stats::poll(&self.console.poller, &live);
             live.set_replicas(self.feed.replicas.clone());
             live.set_health(self.cached_metrics().health_log.clone());
+            let cached = self.cached_metrics();
+            if cached.current().is_some() {
+                live.align_clock(cached.arrived, cached.clock_offset.saturating_neg());
+            }
+        }
+        // A draft may be a secret. The open editor is replaced too, and leaves its draft in the old list.
+        if self.console.sign_outs != endpoint::sign_outs() {
+            self.console.sign_outs = endpoint::sign_outs();
+            self.console.drafts = Drafts::default();
+            self.stage.draft.take();
         }
         let demo_key = self
             .live_demo_key()
@@ -161,7 +173,7 @@ impl App {
     fn data_page(&self) -> Html {
         html! {
             <main class="data-page">
-                <Data key={language()} location={self.console.data_location.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
+                <Data key={format!("{} {}", language(), self.console.sign_outs)} location={self.console.data_location.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
                     search={self.console.data_search.clone()} console_url={endpoint::console_url()}
                     drafts={self.console.drafts.clone()} bulk={self.lock.bulk.clone()} dispatch={self.callbacks.dispatch.clone()} />
             </main>

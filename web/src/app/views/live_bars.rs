@@ -10,12 +10,15 @@ use crate::model::action::{Action, LivePage, Mode};
 use crate::model::live::headline::{Circumstances, Headline};
 use crate::model::live::text::NodeLabel;
 use crate::model::live::{Condition, State, Status};
+use crate::model::page::DisplayMode;
 use crate::pages::console::identity::{Identity, Summary};
 use crate::pages::console::other_nodes::other_consoles;
+use crate::pages::console::sign_in::SignIn;
 use crate::source::live::health::headline_metrics;
 use crate::source::live::stats::Access;
 use crate::source::live::{Live, endpoint};
 use crate::widgets::playback_controls::{self, Labels};
+use crate::widgets::sentence::keep_units;
 use crate::widgets::shortcuts::{self, Shortcut};
 use crate::widgets::timeline::TimelineBar;
 use raftwerk_wire::client::health::Severity;
@@ -81,11 +84,12 @@ impl App {
                 <button class="primary" onclick={reload}>{ t!("connection.open_new_cluster") }</button>
             </> },
             (Access::Expired, _) => {
-                // The server responds with its sign-in form.
-                html! { <>
-                    { t!("console.login_expired") }{ " " }
-                    <button id="sign-in-again" class="primary" onclick={reload}>{ t!("console.sign_in_again") }</button>
-                </> }
+                return html! {
+                    <div id="live-notice" class="notice signed-out">
+                        <span role="status">{ t!("console.login_expired") }</span>
+                        <SignIn {reload} lang={text::language()} />
+                    </div>
+                };
             }
             (Access::KeysOnly, None) if metrics.is_unreachable => {
                 t!("console.unnamed_server_lost").into()
@@ -191,14 +195,28 @@ impl App {
         }
         let lost_node = endpoint::lost_node().filter(|_| lacks_contact && !self.is_past());
         Some(html! { <>
-            <h2 data-leader={state.leader().map(|id| id.to_string())} title={title.clone()}>{ title }</h2>
+            <h2 data-leader={state.leader().map(|id| id.to_string())} title={title.clone()}>{ keep_units(&title) }</h2>
             if self.stage.partition_side.is_some() {
                 <p>{ t!("stage.hint_pick") }</p>
             } else {
                 <p><span class="detail">{ detail }</span>if !remedy.is_empty() { { " " }<span class="advice">{ remedy }</span> }
                     { lost_node.and_then(|node| other_consoles(&cached, node)) }</p>
             }
+            { self.own_result() }
         </> })
+    }
+
+    /// The user's latest request. The feed has it too, but may be hidden or have moved on.
+    pub(in crate::app) fn own_result(&self) -> Html {
+        // A presentation already shows the feed's newest sentence.
+        let is_shown = self.router.display_mode == DisplayMode::Normal;
+        let live = self.live().filter(|_| is_shown);
+        match live.and_then(|live| live.latest_request(&self.feed.journal)) {
+            Some((text, has_failed)) => html! {
+                <p id="own-result" class={has_failed.then_some("failed")}>{ keep_units(&text) }</p>
+            },
+            None => html! {},
+        }
     }
 
     /// The condition and address of each real node on the stage.

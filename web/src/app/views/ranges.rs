@@ -78,7 +78,9 @@ impl App {
     pub(super) fn range_stage(&self, scene: &Rc<Scene>, toolbar: Html) -> Html {
         let view = self.current_view();
         let props = self.range_props(scene);
-        let caption = self.live_caption().unwrap_or_else(|| headline(&props));
+        let caption = self
+            .live_caption()
+            .unwrap_or_else(|| html! { <>{ headline(&props) }{ self.own_result() }</> });
         let target = ViewProp(Rc::new(self.action_target(scene)));
         let first_key = self
             .caps()

@@ -85,6 +85,7 @@ impl State {
                 problem.filter(|problem| problem.severity == Severity::Critical) =>
             {
                 remedy.clone_from(&problem.remedy);
+                details.retain(|fault| !problem.sentence.contains(fault.trim_end_matches('.')));
                 problem.sentence.trim_end_matches('.').to_string()
             }
             Status::Unknown => no_contact.clone(),
@@ -133,11 +134,10 @@ impl State {
             Some(group) => t!("state.writes_to", group),
             None => t!("state.writes").to_string(),
         };
-        // A node that is up may be unable to take over, for example with a full disk.
-        let is_degraded =
-            (metrics.problem.as_ref()).is_some_and(|problem| problem.severity != Severity::Warning);
+        // A node that is up may be unable to take over, for example with a full or slow disk.
+        let has_problem = metrics.problem.is_some();
         let promise = match self.margin(|id| self.is_up(id) && self.is_linked(leader, id)) {
-            _ if is_degraded || !self.nodes(Condition::NoContact).is_empty() => None,
+            _ if has_problem || !self.nodes(Condition::NoContact).is_empty() => None,
             ..=0 => Some(t!("state.no_spare", writes)),
             count => Some(t!("state.spare", writes, count)),
         };

@@ -130,7 +130,7 @@ impl Episode {
         let mut cause = match (self.change, self.is_own(requested)) {
             (Change::Down, true) => t!("account.you_crashed", nodes),
             (Change::Down, false) => t!("account.down", nodes, count),
-            (Change::Unreachable, _) => t!("account.unreachable", nodes, count),
+            (Change::Unreachable, _) => t!("account.unreachable", nodes),
             (Change::Frozen, true) => t!("account.you_froze", nodes),
             (Change::Frozen, false) => t!("account.frozen", nodes, count),
             (Change::Back, true) => t!("account.you_brought_back", nodes),

@@ -5,11 +5,10 @@ use crate::model::action::Action;
 use crate::model::live::State;
 use crate::model::live::headline::Circumstances;
 use crate::source::live::health::Health;
-use crate::source::live::health_log::sentence;
 use crate::source::live::requests::without_markup;
 use crate::source::live::stats::CachedStats;
 use raftwerk_sim::Action as SimAction;
-use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
+use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity, WRITES_FAILING};
 use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use yew::prelude::*;
@@ -29,8 +28,8 @@ pub fn summary(
     let metrics = cached.current();
     let headline = present.headline(&Circumstances::default());
     let (state, title) = match (worst, health) {
-        (Some(worst), Health::Critical) => ("grave", sentence(worst)),
-        (Some(worst), _) => ("warning", sentence(worst)),
+        (Some(worst), Health::Critical) => ("grave", cached.describe(worst)),
+        (Some(worst), _) => ("warning", cached.describe(worst)),
         (None, Health::Healthy) => ("well", t!("health.all_well").to_string()),
         (None, Health::NoMajority | Health::NoLeader) => ("grave", headline.title + "."),
         (None, Health::Degraded) if present.has_fault() => {
@@ -46,7 +45,11 @@ pub fn summary(
         let cause = undoable.and_then(|view| undo(worst, view)?.cause);
         cause.map_or_else(|| without_markup(&worst.remedy), str::to_string)
     });
-    let details = [remedy, metrics.and_then(tolerance)];
+    // Voters that are connected may still be unable to commit.
+    let promise = metrics.and_then(tolerance).filter(|_| {
+        worst.is_none_or(|worst| worst.kind != WRITES_FAILING && worst.latency_ms.is_none())
+    });
+    let details = [remedy, promise];
     let details = Vec::from_iter(details.into_iter().flatten()).join(" ");
     let undo = metrics.zip(undoable).and_then(|(metrics, view)| {
         let Undo { label, action, .. } = metrics

@@ -6,7 +6,6 @@ use crate::model::live::{Condition, State};
 use crate::source::host::Host;
 use crate::source::live::endpoint;
 use crate::source::live::health::Health;
-use crate::source::live::health_log::sentence;
 use crate::source::live::stats::CachedStats;
 use yew::prelude::*;
 
@@ -41,7 +40,7 @@ impl Summary {
             user: cached.info.user.clone(),
             health,
             up: (state.nodes(Condition::Up).len(), state.members.len()),
-            problem: problem.map(sentence),
+            problem: problem.map(|problem| cached.describe(problem)),
         }
     }
 
@@ -81,7 +80,8 @@ pub fn Identity(props: &IdentityProps) -> Html {
     });
     let (count, all) = summary.up;
     let can_sign_out = Host::current() == Host::Cluster
-        && (summary.user.is_some() || summary.health == Health::SignedIn);
+        && (summary.user.is_some()
+            || matches!(summary.health, Health::SignedIn | Health::SignedOut));
     let sign_out = |event: MouseEvent| {
         event.prevent_default();
         wasm_bindgen_futures::spawn_local(endpoint::sign_out());

@@ -5,7 +5,7 @@ use crate::base::text::t;
 use crate::base::units::{DASH, format_size, grouped};
 use crate::model::action::Action;
 use crate::model::page::DataLocation;
-use crate::source::live::health_log::sentence;
+use crate::source::live::health_log::sentences;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::metrics::{
@@ -288,14 +288,10 @@ fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
 
 /// Every problem that the server reports.
 fn alarms(metrics: &ClusterMetrics) -> Html {
-    let problems = metrics.problems.iter();
-    let all = problems.map(|problem| {
-        (
-            Html::from(sentence(problem)),
-            problem.remedy.replace('`', ""),
-        )
-    });
+    let problems = sentences(&metrics.problems);
+    let count = grouped(problems.len() as u64);
+    let all = (problems.into_iter())
+        .map(|(problem, sentence)| (Html::from(sentence), problem.remedy.replace('`', "")));
     let body = item_list(all.collect(), t!("console.no_alarms"), None);
-    let count = grouped(metrics.problems.len() as u64);
     list("alarms", t!("console.alarms"), count, body)
 }

@@ -6,6 +6,7 @@
 use super::bytes::decode;
 use crate::base::browser::{document, real_now};
 use crate::base::text::t;
+use crate::source::live::endpoint;
 use crate::source::live::http::send_to_range;
 use crate::source::live::requests::{Reply, Request, describe_problem, encode_bytes, problem};
 use raftwerk_wire::problem::ErrorKind;
@@ -21,6 +22,7 @@ pub const LATEST_REVISION: u64 = 0;
 pub const PAGE_SIZE: usize = 100;
 /// A server limits the work per search request, so filling one page can take several requests.
 const MAX_REQUESTS_PER_PAGE: usize = 8;
+const SIGN_IN_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The minimum pause between two polls.
 const MIN_POLL_INTERVAL_MS: f64 = 1_000.0;
 /// The maximum pause, so that one slow response does not leave the list outdated for long.
@@ -297,10 +299,12 @@ impl Query {
                     continue;
                 }
                 let start = real_now();
+                let epoch = endpoint::epoch();
                 let result = self.fetch().await;
                 if !self.is_polled() {
                     return;
                 }
+                let needs_sign_in = result.as_ref().is_err_and(|err| err.status == 401);
                 let is_final = result.as_ref().is_err_and(QueryError::is_final);
                 // Without a quorum, the time was spent waiting, so it does not count as server load.
                 let has_worked = result.as_ref().is_ok_and(|page| page.stale.is_none());
@@ -308,7 +312,11 @@ impl Query {
                 pause = poll_interval(elapsed);
                 is_first = false;
                 on_result.emit(result);
-                if is_final {
+                // Signing in changes the epoch.
+                while needs_sign_in && endpoint::epoch() == epoch && self.is_polled() {
+                    sleep(SIGN_IN_CHECK_INTERVAL).await;
+                }
+                if is_final && !needs_sign_in {
                     return;
                 }
             }

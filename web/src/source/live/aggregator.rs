@@ -25,7 +25,7 @@ use std::rc::Rc;
 const SHOWN_EVENTS: usize = 80;
 /// The maximum number of event IDs remembered for resolving causes.
 const MAX_EVENT_IDS: usize = 20_000;
-/// Reports from further nodes are ignored.
+/// Beyond this, a former member makes way for each new node.
 const MAX_NODES: usize = 32;
 /// A message that is reported later than this is not animated (microseconds).
 const MAX_MESSAGE_DELAY: u64 = 2_000_000;
@@ -453,6 +453,27 @@ impl Aggregator {
         }
     }
 
+    /// Drops the history of former members once it has expired. Only their own reports would evict it.
+    pub fn evict_expired(&mut self, now: u64) {
+        for id in self.former_members() {
+            let last_seen = self.nodes[&id].last_seen;
+            if last_seen.is_some_and(|seen| seen + RETENTION < now) {
+                self.history.remove_reports(id);
+            }
+        }
+    }
+
+    /// The known nodes that the latest configuration does not list, and that no supervisor runs.
+    fn former_members(&self) -> Vec<u64> {
+        let Some(config) = self.history.most_current_state(u64::MAX) else {
+            return Vec::new();
+        };
+        let nodes = self.nodes.iter();
+        let former =
+            nodes.filter(|(id, node)| node.process.is_none() && !lists_member(config, **id));
+        former.map(|(id, _)| *id).collect()
+    }
+
     /// The IDs of all known nodes.
     #[must_use]
     pub fn members(&self) -> Vec<u64> {
@@ -596,10 +617,14 @@ impl Aggregator {
         }
     }
 
-    /// A node's state, which is created on first use. `None` beyond [`MAX_NODES`].
+    /// A node's state, which is created on first use. `None` beyond [`MAX_NODES`] members.
     fn node_or_insert(&mut self, id: u64) -> Option<&mut Node> {
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(&id) {
-            return None;
+            let former = self.former_members().into_iter();
+            let oldest = former.min_by_key(|id| self.nodes[id].last_seen)?;
+            self.nodes.remove(&oldest);
+            self.last_reports.remove(&oldest);
+            self.history.remove_node(oldest);
         }
         Some(self.nodes.entry(id).or_default())
     }

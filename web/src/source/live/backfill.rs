@@ -16,7 +16,7 @@ const STALL_MARGIN: u64 = 3_000_000;
 /// A node's history may start this much later than the others' without counting as a gap.
 const START_TOLERANCE: u64 = 1_000_000;
 /// How far off the estimate of a node's clock may be.
-const CLOCK_ERROR: u64 = 500_000;
+pub const CLOCK_ERROR: u64 = 500_000;
 
 /// When a recording may have been taken, given the period in which its `request` was in flight. Ages
 /// count from when the nodes got the request, which can be seconds after the page sent it.

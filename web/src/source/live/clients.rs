@@ -17,8 +17,28 @@ const MAX_COMPLETED: usize = 20;
 /// The longest key in the feed. A write's value is shown only if it fits beside its key.
 const MAX_FEED_CHARS: usize = 40;
 const MAX_RESPONSE_CHARS: usize = 240;
+/// How long the stage shows a request's result (microseconds).
+const RESULT_DISPLAY_TIME: u64 = 60_000_000;
 
 impl Live {
+    /// Describes the request that last began or ended, unless that was long ago. Also returns whether
+    /// it ended without success.
+    #[must_use]
+    pub fn latest_request(&self, journal: &Journal) -> Option<(String, bool)> {
+        let moment = self.now();
+        let table = self.0.clients.borrow();
+        let operations = table.clients.iter().flat_map(Client::operations);
+        let (at, view, operation) = operations
+            .filter_map(|operation| {
+                let view = operation.at(moment)?;
+                Some((view.ended.unwrap_or(view.started), view, operation))
+            })
+            .max_by_key(|(at, ..)| *at)?;
+        let has_failed = view.outcome.as_ref().is_some_and(|outcome| outcome != "ok");
+        (moment < at + RESULT_DISPLAY_TIME)
+            .then(|| (operation.sentence(&view, &journal.at(at).1), has_failed))
+    }
+
     /// One row for each of the user's requests up to `moment`.
     pub(super) fn request_lines(&self, journal: &Journal, moment: u64) -> Vec<Line> {
         let table = self.0.clients.borrow();
@@ -29,12 +49,7 @@ impl Live {
             let mut text = operation.sentence(&view, &journal.at(at).1);
             let replay = replays.iter().find(|(ended, _)| *ended == at);
             if let Some(nodes) = replay.and_then(|(_, replay)| replay.write_quorum()) {
-                text = t!(
-                    "own.stored",
-                    sentence = text,
-                    nodes = node_list(&nodes),
-                    count = nodes.len()
-                );
+                text = t!("own.stored", sentence = text, nodes = node_list(&nodes));
             }
             Some(Line {
                 replay: replay.map(|_| ReplayAction::Request(at)),

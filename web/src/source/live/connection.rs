@@ -2,7 +2,7 @@
 //! and fetching the history that was missed meanwhile.
 
 use super::aggregator::Aggregator;
-use super::clock::PAGE_LOAD_TIME;
+use super::node::signed;
 use super::reader::{Batch, Item};
 use super::socket::{Socket, SocketEvent};
 use super::{Inner, Live, TICK_MS, backfill, browser_now, endpoint, http, obstacle, peer_streams};
@@ -231,14 +231,10 @@ fn start_backfill(inner: &Rc<Inner>, since: u64) {
             let request = requested_at..=browser_now();
             let taken_at =
                 *backfill::end_bounds(&recording.items, aggregator.history(), request).start();
-            // The first backfill (`since` is 0) corrects the page load time to the cluster's wall
-            // clock, so that shared URLs do not depend on the browser's clock.
+            // A link's time may be needed before the first metrics, which keep the clock aligned.
             if since == 0 {
-                let cluster_unix_micros = recording.taken.saturating_mul(1_000);
-                let since_page_load = taken_at - PAGE_LOAD_TIME;
-                inner
-                    .page_loaded_at
-                    .set(cluster_unix_micros.saturating_sub(since_page_load));
+                let offset = signed(recording.taken.saturating_mul(1_000)) - signed(taken_at);
+                inner.wall_clock.borrow_mut().align(browser_now(), offset);
             }
             recording
                 .items

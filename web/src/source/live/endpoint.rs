@@ -9,20 +9,24 @@
 
 mod selection;
 
-use super::requests::{Request, problem};
+use super::requests::{Request, encode, problem};
 use super::{browser_now, http};
 use crate::base::browser::{document, find, real_now, store, stored};
 use crate::base::text::t;
 use raftwerk_wire::problem::ErrorKind;
 use selection::{HOME, Probe, Selection};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::time::Duration;
-use web_sys::{AbortController, AbortSignal};
+use wasm_bindgen::JsValue;
+use wasm_bindgen_futures::JsFuture;
+use web_sys::{AbortController, AbortSignal, XmlHttpRequest};
 use yew::platform::time::sleep;
 
 /// How often a waiting request checks whether the search for a node has ended.
 const SEARCH_POLL: Duration = Duration::from_millis(20);
+/// Checking a password is slow on purpose, and may have to wait for other checks.
+const SIGN_IN_TIMEOUT_MS: u32 = 30_000;
 /// The feed lists this many moves.
 const MAX_MOVES: usize = 20;
 /// The local storage key with the time of the last sign-out in any tab.
@@ -39,6 +43,8 @@ thread_local! {
     };
     /// Aborts the requests to the address in use.
     static REQUESTS: RefCell<Option<AbortController>> = RefCell::new(AbortController::new().ok());
+    static SIGN_OUTS: Cell<u64> = const { Cell::new(0) };
+    static IS_SIGNING_OUT: Cell<bool> = const { Cell::new(false) };
     static MOVES: RefCell<VecDeque<Move>> = RefCell::default();
 }
 
@@ -199,9 +205,57 @@ pub fn moves() -> VecDeque<Move> {
     MOVES.with_borrow(VecDeque::clone)
 }
 
+/// Gives the browser a password for the page's own server, as that server's sign-in form does.
+///
+/// # Errors
+/// The HTTP status, or 0 if there was no response.
+pub async fn sign_in(user: &str, password: &str) -> Result<(), u16> {
+    let status = send_password(user, password).await.unwrap_or(0);
+    if status != 200 {
+        return Err(status);
+    }
+    store(PENDING_SIGN_OUT_KEY, None);
+    if base() != HOME {
+        MOVES.take();
+    }
+    SELECTION.with_borrow_mut(Selection::on_sign_in);
+    Ok(())
+}
+
+/// Unlike `fetch`, `XMLHttpRequest` updates the browser's credential cache.
+async fn send_password(user: &str, password: &str) -> Result<u16, JsValue> {
+    let request = XmlHttpRequest::new()?;
+    let is_async = true;
+    request.open_with_async_and_user_and_password(
+        "GET",
+        "./?prompt",
+        is_async,
+        Some(&encode(user)),
+        Some(&encode(password)),
+    )?;
+    request.set_timeout(SIGN_IN_TIMEOUT_MS);
+    let ended = js_sys::Promise::new(&mut |resolve, _| request.set_onloadend(Some(&resolve)));
+    request.send()?;
+    JsFuture::from(ended).await?;
+    request.status()
+}
+
+/// How often the user has signed out, in any tab, since the page was loaded.
+#[must_use]
+pub fn sign_outs() -> u64 {
+    SIGN_OUTS.get()
+}
+
+/// Whether the user has signed out in this tab, which is about to leave the console.
+#[must_use]
+pub fn is_signing_out() -> bool {
+    IS_SIGNING_OUT.get()
+}
+
 /// Makes all tabs drop their tokens, and leaves the console. Only the page's own server can make the
 /// browser discard the password, so that step waits until it responds.
 pub async fn sign_out() {
+    IS_SIGNING_OUT.set(true);
     store(SIGN_OUT_KEY, Some(&js_sys::Date::now().to_string()));
     store(PENDING_SIGN_OUT_KEY, Some("true"));
     replace_page(t!("connection.signing_out"));
@@ -231,6 +285,7 @@ fn discard_password() {
 pub fn tick() {
     let signed_out = stored(SIGN_OUT_KEY);
     if LAST_SIGN_OUT.replace(signed_out.clone()) != signed_out {
+        SIGN_OUTS.set(SIGN_OUTS.get() + 1);
         SELECTION.with_borrow_mut(Selection::on_sign_out);
     }
     for probed in SELECTION.with_borrow_mut(|selection| selection.poll_probes(real_now())) {

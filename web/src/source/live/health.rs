@@ -1,6 +1,6 @@
 //! The cluster's health in one word, from its state and the problems that the server reports.
 
-use super::health_log::{CLUSTER_NOT_FOUND, NODE_UNREACHABLE, sentence};
+use super::health_log::{CLUSTER_NOT_FOUND, NODE_UNREACHABLE};
 use super::requests::without_markup;
 use super::stats::{Access, CachedStats};
 use crate::base::text::t;
@@ -135,7 +135,7 @@ pub fn headline_metrics(
     Some(Metrics {
         problem: worst.map(|problem| Problem {
             severity: problem.severity,
-            sentence: sentence(problem),
+            sentence: cached.describe(problem),
             remedy: without_markup(&problem.remedy),
         }),
         group: (ranges.len() > 1).then(|| name.to_string()),

@@ -5,7 +5,10 @@
 
 use super::requests::without_markup;
 use crate::model::names::MemberNames;
-use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
+use crate::model::narration::node_list;
+use raftwerk_wire::client::health::summary::{Summary, summarize};
+use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity, WRITES_FAILING};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::{ClusterMetrics, MAX_LISTED, Outage};
 
 /// The kind of health problem that a server reports for a member that does not respond.
@@ -93,7 +96,8 @@ impl HealthLog {
         let mut outages = Vec::from_iter(known.filter(|old| old.end.is_some() && !is_revised(old)));
         outages.extend(reported);
         outages.sort_by_key(|outage| outage.start);
-        outages.split_off(outages.len().saturating_sub(MAX_LISTED))
+        evict_ended(&mut outages, |outage| outage.end.is_some());
+        outages
     }
 
     fn updated_problems(&self, metrics: &ClusterMetrics, now: u64) -> Vec<ProblemPeriod> {
@@ -148,28 +152,103 @@ impl HealthLog {
                 });
             }
         }
-        periods.split_off(periods.len().saturating_sub(MAX_LISTED))
+        evict_ended(&mut periods, |period| period.end.is_some());
+        periods
     }
 }
 
-/// Formats a problem as a sentence. The server's message is in English and may call the node "it"
-/// or "its", which is replaced with the node's name.
+/// Keeps [`MAX_LISTED`] entries of a list that is ordered oldest first. Those that have ended go first.
+fn evict_ended<T>(list: &mut Vec<T>, has_ended: impl Fn(&T) -> bool) {
+    while list.len() > MAX_LISTED {
+        list.remove(list.iter().position(&has_ended).unwrap_or(0));
+    }
+}
+
+/// Formats problems as sentences, each with its first problem. Equal warnings share one.
+#[must_use]
+pub fn sentences(problems: &[HealthProblem]) -> Vec<(&HealthProblem, String)> {
+    let summaries = summarize(problems, &names).into_iter();
+    summaries
+        .map(|summary| (summary.problem, summary_sentence(&summary)))
+        .collect()
+}
+
+/// Formats a problem as a sentence.
 #[must_use]
 pub fn sentence(problem: &HealthProblem) -> String {
-    let message = without_markup(problem.message.trim_end_matches('.'));
-    match (problem.node, message.split_once(' ')) {
+    let only = sentences(std::slice::from_ref(problem)).into_iter();
+    only.map(|(_, sentence)| sentence).collect()
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    node_list(&Vec::from_iter(nodes.iter().map(|node| node.0)))
+}
+
+/// The server's message is in English and may call the node "it" or "its", which is replaced with
+/// the node's name.
+fn summary_sentence(summary: &Summary) -> String {
+    let message = without_markup(summary.message.trim_end_matches('.'));
+    let subject = names(&summary.nodes);
+    match message.split_once(' ') {
+        _ if summary.problem.kind == WRITES_FAILING => message.replace(" node ", " S") + ".",
         _ if let Some(rest) = message.strip_prefix("its follower on node ") => format!("S{rest}."),
-        (Some(node), Some(("it", rest))) => format!("S{node} {rest}."),
-        (Some(node), Some(("its", rest))) => format!("S{node}'s {rest}."),
-        (Some(node), _) => format!("S{node}: {message}."),
-        (None, _) => format!("{message}."),
+        _ if summary.nodes.is_empty() => format!("{message}."),
+        Some(("it", rest)) => format!("{subject} {rest}."),
+        Some(("its", rest)) => format!("{subject}'s {rest}."),
+        _ => format!("{subject}: {message}."),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_wire::ids::NodeId;
+    use raftwerk_wire::client::health::failing_writes::{self, Obstacle};
+
+    #[test]
+    fn failing_writes_and_equal_warnings_name_their_nodes() {
+        let causes = [
+            (NodeId(2), Obstacle::Unreachable),
+            (NodeId(3), Obstacle::DiskStalled),
+        ];
+        let slow = Severity::Warning.problem("fsync_slow", "its fsyncs take about 2 s", "");
+        let mut problems = vec![failing_writes::problem(&[], &causes).on(NodeId(1))];
+        problems.extend([1, 2, 3].map(|node| slow.clone().on(NodeId(node))));
+        assert_eq!(
+            Vec::from_iter(sentences(&problems).into_iter().map(|(_, text)| text)),
+            [
+                "Writes fail: S2 is unreachable, and S3's disk has stalled.",
+                "S1, S2 and S3: fsyncs take about 2 s."
+            ]
+        );
+    }
+
+    #[test]
+    fn lasting_faults_outlive_many_brief_ones() {
+        let problem = |kind: &str| Severity::Degraded.problem(kind, "", "");
+        let outage = |node, start, end| Outage {
+            node,
+            peer: None,
+            start,
+            end,
+        };
+        let mut log = HealthLog::default();
+        for round in 0..2 * MAX_LISTED as u64 {
+            let taken = round * 10_000;
+            let metrics = ClusterMetrics {
+                taken,
+                problems: vec![problem("lasting"), problem(&round.to_string())],
+                outages: Some(vec![outage(1, 0, None), outage(2, taken, Some(taken + 1))]),
+                ..ClusterMetrics::default()
+            };
+            log = log.with_response(&metrics, 0);
+        }
+        let outages = log.outages.unwrap();
+        assert_eq!((outages.len(), outages[0].node), (MAX_LISTED, 1));
+        assert_eq!(
+            (log.problems.len(), log.problems[0].start),
+            (MAX_LISTED, None)
+        );
+    }
 
     #[test]
     fn lag_is_a_fault_only_if_it_outlasts_the_recovery() {

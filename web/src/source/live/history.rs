@@ -7,6 +7,7 @@
 
 mod events;
 
+use super::backfill::CLOCK_ERROR;
 use super::crashes::Crash;
 use super::health_log::HealthLog;
 use super::node::Node;
@@ -174,9 +175,11 @@ impl LiveHistory {
                 history.state_bytes += state.node.estimated_size();
                 history.states.insert(index, state);
             }
+            // Stored times may be early, and the events of a failover follow the last report at once.
+            let from = missed.from.saturating_sub(CLOCK_ERROR);
             history
                 .events
-                .backfill(stored_node.events, missed, id_offset);
+                .backfill(stored_node.events, Gap { from, ..missed }, id_offset);
             if !is_initial {
                 continue;
             }
@@ -196,6 +199,18 @@ impl LiveHistory {
             self.first_state_at = stored.first_state_at.or(self.first_state_at);
             self.all_reported_at = stored.all_reported_at.or(self.all_reported_at);
         }
+    }
+
+    /// Drops a node's states, events and gaps.
+    pub fn remove_reports(&mut self, id: u64) {
+        self.nodes.remove(&id);
+        self.witnessed.remove_node(id);
+    }
+
+    /// Drops everything about a node.
+    pub fn remove_node(&mut self, id: u64) {
+        self.remove_reports(id);
+        self.urls.remove(&id);
     }
 
     /// Records a gap in a node's reports.

@@ -16,6 +16,7 @@ use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::recording::{ClusterRecording, Window};
+use std::cell::Cell;
 use std::fmt;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
@@ -25,6 +26,15 @@ use web_sys::{AbortController, AbortSignal, Headers, RequestInit, Response};
 pub const TIMEOUT_MS: u32 = 7_000;
 /// For recordings and bulk operations, which can take megabytes per request.
 const LARGE_TIMEOUT_MS: u32 = 30_000;
+
+thread_local! {
+    static HAS_LOGIN_REJECTION: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether an API request has got a 401 since the last call.
+pub fn take_login_rejection() -> bool {
+    HAS_LOGIN_REJECTION.take()
+}
 
 /// The reason why a request got no response.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -210,6 +220,9 @@ async fn send_within(
         None => return Ok(not_sent()),
     };
     let result = send(&target).await;
+    if matches!(&result, Ok(reply) if reply.status == 401) {
+        HAS_LOGIN_REJECTION.set(true);
+    }
     if result == Err(HttpError::ConnectionFailed) {
         endpoint::on_failure(&target.base);
         // Any other request may have taken effect, so only its caller can decide to repeat it.

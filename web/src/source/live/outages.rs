@@ -34,6 +34,14 @@ pub struct Sighting {
     pub is_undated: bool,
 }
 
+impl Witnessed {
+    /// The outage of a removed member never ends, so nothing else would evict it.
+    pub fn remove_node(&mut self, id: u64) {
+        self.sightings.retain(|seen| seen.outage.node != id);
+        self.doubts.remove(&id);
+    }
+}
+
 impl LiveHistory {
     /// Takes note of whether `witness`, the node in use, has a connection to the member `id`.
     pub fn on_peer_state(&mut self, now: u64, witness: u64, id: u64, is_connected: bool) {

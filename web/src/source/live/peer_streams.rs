@@ -40,6 +40,16 @@ impl PeerStreams {
         self.streams.borrow_mut().clear();
     }
 
+    /// Closes the streams of former members, and cancels their retries. Returns those nodes.
+    fn retain(&self, members: &[u64]) -> Vec<u64> {
+        let mut streams = self.streams.borrow_mut();
+        let former = streams.extract_if(.., |node, _| !members.contains(node));
+        self.disconnected
+            .borrow_mut()
+            .retain(|node| members.contains(node));
+        former.map(|(node, _)| node).collect()
+    }
+
     /// Records whether the relaying node has a connection to `node`, and returns whether it needs a new stream.
     ///
     /// A packet filter stalls a stream without closing it. TCP's backoff would then keep it silent for up to
@@ -54,7 +64,7 @@ impl PeerStreams {
     }
 }
 
-/// Opens a stream for each known peer that has no usable one.
+/// Opens a stream for each member that has no usable one, and closes all others.
 pub fn follow(inner: &Rc<Inner>) {
     let serving_node = match inner.serving_node.get() {
         Some(serving_node) if !inner.aggregator.borrow().has_supervisor() => serving_node,
@@ -62,6 +72,11 @@ pub fn follow(inner: &Rc<Inner>) {
     };
     inner.aggregator.borrow_mut().discover_members(serving_node);
     let members = inner.aggregator.borrow().members_at(browser_now());
+    for node in inner.peers.retain(&members) {
+        let mut aggregator = inner.aggregator.borrow_mut();
+        aggregator.on_stream_closed(browser_now(), node);
+    }
+    inner.aggregator.borrow_mut().evict_expired(browser_now());
     let mut peers = Vec::from_iter(members.into_iter().filter(|node| *node != serving_node));
     // Browsers open one WebSocket to a server at a time, so a frozen node would hold up the rest.
     peers.sort_by_key(|node| inner.abandoned_node.get() == Some(*node));
@@ -142,8 +157,7 @@ fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
         let Some(inner) = weak.upgrade() else { return };
         // Only a failed attempt marks the node as down. In a range, `node` is a replica ID.
         let may_wait = retry_delay_ms > 0 && inner.range.is_none() && browser_now() < overdue_at;
-        let members = inner.aggregator.borrow().members_at(browser_now());
-        if !members.contains(&node) || may_wait && endpoint::disconnected().contains(&node) {
+        if may_wait && endpoint::disconnected().contains(&node) {
             schedule_retry(&inner, node, MIN_RETRY_DELAY_MS);
         } else {
             open(&inner, node, next_delay_ms);
@@ -156,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stream_is_replaced_once_when_its_connection_returns() {
+    fn a_stream_is_replaced_once_when_its_connection_returns_and_ends_with_its_member() {
         let peers = PeerStreams::default();
         assert!(peers.needs_stream(2, true));
         let stream = PeerStream {
@@ -168,5 +182,9 @@ mod tests {
         peers.streams.borrow_mut().insert(2, stream);
         let needs = [true, false, false, true, true].map(|is_up| peers.needs_stream(2, is_up));
         assert_eq!(needs, [false, false, false, true, false]);
+        assert!(!peers.needs_stream(2, false));
+        assert!(peers.retain(&[1, 2]).is_empty());
+        assert_eq!(peers.retain(&[1, 3]), [2]);
+        assert!(peers.streams.borrow().is_empty() && peers.disconnected.borrow().is_empty());
     }
 }

@@ -74,13 +74,12 @@ impl Reader {
         };
         let incarnation = (report.node, report.boot);
         let observed_offset = signed(now) - signed(report.clock);
-        if let Some((_, offset)) = self
-            .clock_offsets
-            .iter_mut()
-            .find(|(known, _)| *known == incarnation)
-        {
-            *offset = observed_offset.min(*offset);
-            return shifted(report.clock, *offset);
+        let mut known = self.clock_offsets.iter();
+        if let Some(index) = known.position(|(known, _)| *known == incarnation) {
+            // The process that has been silent for longest comes first, and is evicted first.
+            let offset = observed_offset.min(self.clock_offsets.remove(index).1);
+            self.clock_offsets.push((incarnation, offset));
+            return shifted(report.clock, offset);
         }
         if self.clock_offsets.len() >= MAX_CLOCKS {
             self.clock_offsets.remove(0);
@@ -123,6 +122,26 @@ fn parse(text: &str) -> Option<Item> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clock_of_a_running_node_outlives_many_restarts_of_another() {
+        let mut reader = Reader::default();
+        let mut timestamp = |node, boot, now| {
+            let kind = ReportKind::Cuts { to: Vec::new() };
+            let report = Report {
+                node,
+                boot,
+                number: 0,
+                clock: 0,
+                kind,
+            };
+            reader.timestamp(&Item::Node(report), now)
+        };
+        for now in 0..2 * MAX_CLOCKS as u64 {
+            assert_eq!(timestamp(1, 0, now), 0);
+            timestamp(2, now, now);
+        }
+    }
 
     /// A minimal report in JSON, made when the node's clock read `clock`.
     fn cuts(clock: u64) -> String {

@@ -260,6 +260,8 @@ pub fn no_response_outcome(op: &Op, reason: &str) -> Outcome {
 pub fn describe_problem(reply: &Reply) -> String {
     let problem = problem(reply);
     match (problem.detail.is_empty(), problem.kind.is_empty()) {
+        // The server's advice is for the CLI and the API.
+        _ if reply.status == 401 => t!("own.signed_out").to_string(),
         // A node cannot tell which, and the header has the same two names.
         _ if problem.error_kind() == ErrorKind::NoLeader => t!("own.no_leader").to_string(),
         (false, _) => without_markup(&problem.detail),
@@ -412,6 +414,7 @@ mod tests {
         assert!(describe_problem(&reply(503, body)).contains("no majority here"));
         let body = r#"{"status":503,"kind":"full","detail":"Run `raftwerk compact`."}"#;
         assert_eq!(describe_problem(&reply(503, body)), "Run raftwerk compact.");
+        assert!(describe_problem(&reply(401, body)).contains("Sign in again"));
         assert_eq!(describe_problem(&reply(500, "oops")), "HTTP status 500");
     }
 }

@@ -5,10 +5,11 @@ use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::base::units::format_coarse;
 use crate::source::host::Host;
-use crate::source::live::health_log::HealthLog;
-use crate::source::live::http::send;
+use crate::source::live::health_log::{HealthLog, sentence, sentences};
+use crate::source::live::http::{send, take_login_rejection};
 use crate::source::live::requests::{Request, describe_problem, problem};
 use crate::source::live::{Live, browser_now, endpoint};
+use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::metrics::{ClusterMetrics, HISTORY_SECONDS, MetricsSample};
 use raftwerk_wire::problem::ErrorKind;
 use serde::Deserialize;
@@ -76,7 +77,7 @@ pub struct CachedStats {
     /// When the last successful response arrived, on the timeline's clock.
     pub arrived: u64,
     /// The timeline's clock minus the cluster's clock (microseconds).
-    clock_offset: i64,
+    pub clock_offset: i64,
 }
 
 impl CachedStats {
@@ -85,6 +86,17 @@ impl CachedStats {
     pub fn current(&self) -> Option<&ClusterMetrics> {
         let is_current = self.access == Access::Root && self.age_if_stale().is_none();
         self.stats.as_ref().filter(|_| is_current)
+    }
+
+    /// The sentence for one of the problems, which covers the equal warnings of other nodes.
+    #[must_use]
+    pub fn describe(&self, problem: &HealthProblem) -> String {
+        let mut all = self
+            .stats
+            .iter()
+            .flat_map(|stats| sentences(&stats.problems));
+        all.find(|(first, _)| *first == problem)
+            .map_or_else(|| sentence(problem), |(_, merged)| merged)
     }
 
     /// The midpoint of a one-second sample, on the timeline clock.
@@ -168,7 +180,11 @@ pub fn poll(poller: &Handle<Poller>, live: &Live) {
         .borrow()
         .epoch
         .is_some_and(|epoch| epoch != endpoint::epoch());
-    if (has_moved || poller.borrow().next_poll <= real_now())
+    // An error tells the user to sign in again, so that button must not wait for the next check.
+    let is_idle = poller.borrow().epoch.is_some();
+    let may_have_expired =
+        is_idle && take_login_rejection() && poller.borrow().cached.access != Access::Expired;
+    if (has_moved || may_have_expired || poller.borrow().next_poll <= real_now())
         && (Host::is_node() || may_be_rejected || status.connected_nodes > 0)
     {
         // Send no other request until `fetch` has finished and scheduled the next one.
@@ -201,7 +217,7 @@ async fn fetch(poller: Handle<Poller>) {
         }
         Ok(reply) => {
             match reply.status {
-                // Only a new sign-in helps, which reloads the page.
+                // Only a new sign-in helps, which changes the epoch.
                 401 => {
                     access = Access::Expired;
                     info.user = None;

@@ -1,8 +1,10 @@
 //! Tests that the aggregated view shows exactly what the nodes reported.
 
 use super::*;
+use crate::model::live::Condition;
 use crate::model::replicas::Replicas;
 use crate::source::live::backfill::end_bounds;
+use crate::source::live::journal;
 use crate::source::live::overview::last_faults;
 use raftwerk_core::trace::{Cause, Event, Kind, Role};
 use raftwerk_core::{NodeId, Span, Term, Time};
@@ -617,4 +619,123 @@ fn a_delayed_recording_is_dated_by_the_nodes_clocks() {
     }];
     let end = end_bounds(&items, aggregator.history(), 10_000_000..=20_000_000);
     assert_eq!(end, 12_500_000..=13_500_000);
+}
+
+/// A state report of S1, the leader of these voters.
+fn leader_of_voters(voters: Vec<u64>) -> ReportKind {
+    ReportKind::View(Box::new(NodeView {
+        id: 1,
+        role: Role::Leader,
+        commit: COMMIT_INDEX + 1,
+        voters,
+        ..NodeView::default()
+    }))
+}
+
+#[test]
+fn members_outlive_any_number_of_replacements() {
+    let second = 1_000_000;
+    let mut aggregator = Aggregator::default();
+    // S2 stays a member, but never reports again.
+    aggregator.on_report(0, report(2, BOOT, 0, state_report(2, 1, Role::Follower)));
+    let newest = 3 * MAX_NODES as u64;
+    for node in 3..=newest {
+        let now = node * second;
+        aggregator.on_report(
+            now,
+            report(1, BOOT, now, leader_of_voters(vec![1, 2, node])),
+        );
+        aggregator.discover_members(1);
+        let state = state_report(node, 1, Role::Follower);
+        aggregator.on_relayed(now, report(node, BOOT, now, state));
+        assert_eq!(aggregator.members_at(now + 10), [1, 2, node]);
+        assert_eq!(
+            aggregator.history().state_at(node, now + 10).unwrap().boot,
+            BOOT
+        );
+    }
+    assert!(aggregator.history().state_at(2, second).is_some());
+    assert_eq!(aggregator.history().nodes().count(), MAX_NODES);
+    assert_eq!(aggregator.last_reports.len(), MAX_NODES);
+    aggregator.evict_expired(newest * second + 2 * RETENTION);
+    let retained = aggregator.history().nodes().map(|(id, _)| id);
+    assert_eq!(Vec::from_iter(retained), [1, 2, newest]);
+}
+
+/// S1 serves the page, and is killed at second 10. The page reads its last report `read_delay`
+/// later, and needs `move_delay` to continue on S2. Returns what is known of S1 at second 20, and
+/// after the same process has reported again.
+fn conditions_of_killed_leader(read_delay: u64, move_delay: u64) -> [Option<Condition>; 2] {
+    let killed = 10_000_000;
+    let end = 2 * killed;
+    let state = |node, clock, term, leader| {
+        let view = NodeView {
+            id: node,
+            term,
+            clock,
+            role: if node == leader {
+                Role::Leader
+            } else {
+                Role::Follower
+            },
+            leader: Some(leader),
+            voters: vec![1, 2, 3],
+            commit: term,
+            ..NodeView::default()
+        };
+        report(node, BOOT, clock, ReportKind::View(Box::new(view)))
+    };
+    let mut aggregator = Aggregator::default();
+    aggregator.on_report(killed, state(2, killed, 1, 1));
+    aggregator.on_batch(killed + read_delay, true);
+    aggregator.on_report(killed, state(1, killed, 1, 1));
+    aggregator.on_disconnect(killed + read_delay + move_delay);
+    let ReportKind::Event(mut refusal) = timeout_event(1, None) else {
+        unreachable!()
+    };
+    refusal.event = Event {
+        node: NodeId(2),
+        at: Time(killed + 10_000),
+        cause: Cause::Link(NodeId(1)),
+        kind: Kind::StartedPreVote {
+            proposed: Term(2),
+            last: raftwerk_core::LogId::ORIGIN,
+        },
+        ..refusal.event
+    };
+    let at = refusal.event.at.0;
+    aggregator.on_report(at, report(2, BOOT, at, ReportKind::Event(refusal)));
+    let mut stored = Aggregator::default();
+    stored.on_report(at + 1, state(2, at + 1, 2, 2));
+    aggregator.backfill(stored, killed, killed + read_delay + move_delay);
+    aggregator.on_report(end, state(2, end, 2, 2));
+    aggregator.on_disconnected_peers(end + 10, 2, &[1]);
+    let outage = Outage {
+        node: 1,
+        peer: None,
+        start: killed + read_delay,
+        end: None,
+    };
+    aggregator.set_health(Rc::new(HealthLog {
+        outages: Some(vec![outage]),
+        ..HealthLog::default()
+    }));
+    let condition = |aggregator: &Aggregator| {
+        let journal = journal::build(aggregator.history(), &Replicas::default(), end + 1_000);
+        journal.at(end + 20).1.condition(1)
+    };
+    let before = condition(&aggregator);
+    aggregator.on_report(end + 100, state(1, end + 100, 2, 2));
+    [before, condition(&aggregator)]
+}
+
+#[test]
+fn killed_leader_is_down_however_late_a_busy_page_notices() {
+    for (read_delay, move_delay) in [(0, 1_000), (0, 1_000_000), (3_000_000, 1_000)] {
+        assert_eq!(
+            conditions_of_killed_leader(read_delay, move_delay),
+            [Some(Condition::Down), Some(Condition::Unreachable)],
+            "{read_delay} {move_delay}"
+        );
+    }
 }

@@ -136,6 +136,13 @@ impl Selection {
         bases
     }
 
+    /// Returns to [`HOME`], because only that server gets the new password.
+    pub fn on_sign_in(&mut self) {
+        self.base = HOME.to_string();
+        self.condition = Condition::Ready;
+        self.epoch += 1;
+    }
+
     pub fn on_sign_out(&mut self) {
         self.token = None;
         self.is_signed_out = true;

@@ -127,10 +127,7 @@ impl Page {
         let Some(problem) = self.metrics.problems.first() else {
             return;
         };
-        assert!(
-            !promises || problem.severity == Severity::Warning,
-            "{detail}"
-        );
+        assert!(!promises, "{detail}");
         if state.leader().is_some() && problem.severity == Severity::Critical {
             assert_eq!(title, problem.message);
             assert_eq!(remedy, problem.remedy.replace('`', ""));
@@ -228,7 +225,7 @@ fn an_isolated_node_blames_nobody_and_is_named_afterward() {
     page.act(Action::Heal, 10);
     assert_eq!(
         page.rows(3, &[])[0],
-        "S and S were unreachable, so there was no majority here"
+        "S and S became unreachable, so there was no majority here"
     );
 
     // The others now report that they never lost each other.
