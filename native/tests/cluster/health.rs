@@ -144,16 +144,21 @@ async fn cluster_that_had_three_members_needs_three_voters() {
     wait_for_problem(&cluster, 1, "too_few_voters", "two voters").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failed_disk_probe_fails_readiness_not_liveness() {
-    let mut cluster = Cluster::started(1).await;
+/// Restarts node 1 with a directory in place of the file with which it tests its disk. Returns that path.
+async fn break_disk_probe(cluster: &mut Cluster) -> std::path::PathBuf {
     cluster.stop(1).await;
-    // A node tests its disk by writing this file. A directory in its place makes that write fail.
     let probe = cluster.data(1).join(".disk-probe");
     let _ = std::fs::remove_file(&probe);
     std::fs::create_dir(&probe).unwrap();
     cluster.start(1);
-    wait_for_problem(&cluster, 1, "disk_stalled", "a test write").await;
+    wait_for_problem(cluster, 1, "disk_stalled", "a test write").await;
+    probe
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_disk_probe_fails_readiness_not_liveness() {
+    let mut cluster = Cluster::started(1).await;
+    let probe = break_disk_probe(&mut cluster).await;
     for (path, status) in [
         ("/readyz", 503),
         ("/health", 503),
@@ -171,12 +176,7 @@ async fn failed_disk_probe_fails_readiness_not_liveness() {
 async fn readiness_blames_the_disk_before_the_missing_leader() {
     let mut cluster = Cluster::started(2).await;
     cluster.stop(2).await;
-    cluster.stop(1).await;
-    let probe = cluster.data(1).join(".disk-probe");
-    let _ = std::fs::remove_file(&probe);
-    std::fs::create_dir(&probe).unwrap();
-    cluster.start(1);
-    wait_for_problem(&cluster, 1, "disk_stalled", "a test write").await;
+    break_disk_probe(&mut cluster).await;
     let response = cluster.client(1).get("/readyz").await;
     let body = String::from_utf8_lossy(&response.body);
     assert!(body.contains("Check its disk"), "{body}");
