@@ -363,7 +363,7 @@ async fn a_production_console_has_no_fault_controls() -> Result<()> {
         .map(one => one.textContent)";
     let buttons = browser.script(buttons).await?;
     ensure!(
-        buttons == json!(["Write", "Read", "Transfer leadership"]),
+        buttons == json!(["Read", "Write", "Transfer leadership"]),
         "{buttons}"
     );
     browser.ensure_no_console_errors().await
