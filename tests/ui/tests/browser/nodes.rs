@@ -1,6 +1,7 @@
 //! A cluster without a supervisor: any node's web UI shows all nodes and can inject faults into
 //! them.
 
+use crate::history::leader;
 use anyhow::{Context, Result};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, cluster, free_port};
 
@@ -137,10 +138,14 @@ async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     browser.click("#tab-manage").await?;
     // Draining moves a node's replicas elsewhere. With only three nodes, that happens only if the
     // node is down.
+    // A killed leader is known to be down, and a killed follower only to be unreachable.
+    let headline = if leader(&nodes.url(1))? == 3 {
+        "S3 is down"
+    } else {
+        "S3 is unreachable"
+    };
     nodes.kill(3);
-    browser
-        .wait_for_text(".situation h2", "S3 is unreachable")
-        .await?;
+    browser.wait_for_text(".situation h2", headline).await?;
     browser.wait_for_text(".manage", "unreachable").await?;
     browser
         .wait_for("return document.querySelectorAll('#ranges .is-leader').length >= 2")
