@@ -80,7 +80,7 @@ impl App {
             live.set_health(self.cached_metrics().health_log.clone());
             let cached = self.cached_metrics();
             if cached.current().is_some() {
-                live.align_clock(cached.arrived, cached.clock_offset.saturating_neg());
+                live.align_clock(cached.arrived, cached.unix_offset());
             }
         }
         // A draft may be a secret. The open editor is replaced too, and leaves its draft in the old list.

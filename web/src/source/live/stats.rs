@@ -77,7 +77,7 @@ pub struct CachedStats {
     /// When the last successful response arrived, on the timeline's clock.
     pub arrived: u64,
     /// The timeline's clock minus the cluster's clock (microseconds).
-    pub clock_offset: i64,
+    clock_offset: i64,
 }
 
 impl CachedStats {
@@ -97,6 +97,12 @@ impl CachedStats {
             .flat_map(|stats| sentences(&stats.problems));
         all.find(|(first, _)| *first == problem)
             .map_or_else(|| sentence(problem), |(_, merged)| merged)
+    }
+
+    /// The cluster's clock minus the timeline's (microseconds).
+    #[must_use]
+    pub fn unix_offset(&self) -> i64 {
+        self.clock_offset.saturating_neg()
     }
 
     /// The midpoint of a one-second sample, on the timeline clock.
