@@ -177,9 +177,10 @@ impl Driver {
         self.reduced_motion = reduced_motion;
     }
 
-    /// Advances a new run to its first leader. The election stays on the timeline.
+    /// Advances a new run to the first quiet moment after its first election, which stays on the
+    /// timeline.
     pub fn skip_first_election(&mut self) {
-        while self.history.world().main().leaders().next().is_none()
+        while !is_settled(self.history.world())
             && self.history.position() < MAX_ELECTION_EVENTS
             && self.history.forward()
         {}
@@ -234,6 +235,15 @@ impl Driver {
         outcome.map_err(|err| UserError::new(self.replicas.error_text(err)))?;
         Ok((self.history.branch() != undo_point.branch).then_some(undo_point))
     }
+}
+
+/// Whether a leader and its followers have committed their logs, and no message is in flight.
+fn is_settled(world: &World) -> bool {
+    let group = world.main();
+    let mut views = (1..=group.setup().nodes).filter_map(|node| Some(group.raft(node)?.view()));
+    group.leaders().next().is_some()
+        && views.all(|view| view.leader().is_none() || view.commit() == view.last().index)
+        && group.messages().next().is_none()
 }
 
 fn limit_notice(position: u64) -> Option<String> {

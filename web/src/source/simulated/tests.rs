@@ -13,6 +13,21 @@ fn playground() -> Driver {
 }
 
 #[test]
+fn a_new_run_opens_with_a_leader_and_no_message() {
+    use crate::model::setup::{preset, with_switches};
+    let paper = default_setup();
+    let production = with_switches(paper.clone(), preset(paper.switches, true));
+    for setup in [paper, production] {
+        let mut driver = Driver::new(setup);
+        driver.skip_first_election();
+        let view = driver.view();
+        let mut nodes = view.nodes.iter().flat_map(|card| &card.view);
+        assert!(nodes.all(|node| node.leader.is_some() && node.commit == node.log.last));
+        assert!(view.flights.is_empty() && view.now < 500_000, "{view:?}");
+    }
+}
+
+#[test]
 fn an_action_ends_only_an_automatic_pause() {
     for (pause, resumes) in [
         (Action::TogglePlay, false),
