@@ -41,5 +41,5 @@ pub use expression::{EvalContext, Expression, Value};
 pub use file::{Choice, Fork, QuestionSpec, ScenarioFile, ScenarioStep, Times, Topic, When};
 pub use lesson::{Advance, Lesson, LessonStatus, LessonView, Question, Task};
 pub use player::{Directive, Note, Player};
-pub use show::{Detail, Show};
+pub use show::{Detail, LogMark, Show};
 pub use trace::Trace;

@@ -344,7 +344,7 @@ impl Feed {
             None => narration::narrate(&sources),
         };
         if sources.simulation.is_some() {
-            hide_unexplained_election(shared, &actions, &mut lines);
+            hide_scripted_start(shared, &actions, &mut lines);
         }
         self.takeover = None;
         if let Some(live) = shared.live.as_ref().filter(|_| shared.replay.is_none()) {
@@ -374,11 +374,16 @@ fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<TimelineMarker>) {
     }
 }
 
+/// A challenge's set-up could give its answer away, so its feed begins when the reader takes over.
 /// The first lesson's script elects a leader before the reader knows of elections, so its feed
 /// begins with the next action.
-fn hide_unexplained_election(shared: &Shared, actions: &[TimelineMarker], lines: &mut Vec<Line>) {
-    let lesson = shared.driver.lesson();
-    if lesson.is_some_and(|lesson| lesson.id == lessons::BEFORE_ELECTIONS) {
+fn hide_scripted_start(shared: &Shared, actions: &[TimelineMarker], lines: &mut Vec<Line>) {
+    let Some(lesson) = shared.driver.lesson() else {
+        return;
+    };
+    if let Some(challenge) = lesson.challenge {
+        lines.retain(|line| line.position > challenge.start);
+    } else if lesson.id == lessons::BEFORE_ELECTIONS {
         let later = actions.iter().filter(|action| {
             action.time > 0 || !matches!(action.action, Some(raftwerk_sim::Action::TimeOut(_)))
         });

@@ -13,6 +13,7 @@ use crate::model::request::Draft;
 use crate::stage::Stage;
 use crate::stage::layout::Layout;
 use crate::widgets::view_prop::ViewProp;
+use raftwerk_sim::scenario::LogMark;
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -99,7 +100,7 @@ impl App {
             details: false,
             ..DisplayOptions::default()
         };
-        let options = match self.current_view() {
+        let mut options = match self.current_view() {
             View::Check => {
                 return DisplayOptions {
                     timers: false,
@@ -115,6 +116,7 @@ impl App {
             }
             View::Decision => DisplayOptions {
                 is_lesson: true,
+                marks: vec![LogMark::Unsynced],
                 key: Some(self.caps().demo_key.into()),
                 own_node: Some(YOU),
                 is_local: self.hides_cluster(),
@@ -136,7 +138,10 @@ impl App {
                 DisplayOptions::of_lesson,
             ),
         };
-        let inspector_adds_details = self.panels.tab == Tab::Inspect && !options.is_lesson;
+        if self.panels.tab == Tab::Inspect && !options.is_lesson {
+            options.details = true;
+            options.marks = vec![LogMark::Unsynced, LogMark::Applied, LogMark::Progress];
+        }
         let shared = self.shared.borrow();
         let simulated = shared
             .live
@@ -144,7 +149,6 @@ impl App {
             .then(|| shared.driver.history().world());
         DisplayOptions {
             labels: self.live_labels(),
-            details: options.details || inspector_adds_details,
             disks: simulated.is_none_or(|world| {
                 !world.main().setup().atomic_steps || world.main().has_hidden_faults()
             }),

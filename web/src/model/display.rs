@@ -13,13 +13,13 @@ use crate::model::decisions::Choice;
 use crate::model::foresight::Foresight;
 use crate::model::live::text::NodeLabel;
 use crate::model::names::MemberNames;
-use raftwerk_sim::scenario::ScenarioFile;
+use raftwerk_sim::scenario::{LogMark, ScenarioFile};
 use raftwerk_wire::view::{ItemView, NodeCard, NodeCondition};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Display options. The default shows every detail.
+/// Display options. The default hides nothing, and adds no marks.
 #[derive(Clone, PartialEq)]
 pub struct DisplayOptions {
     /// Nodes print their value, because logs or terms have not been introduced.
@@ -30,8 +30,12 @@ pub struct DisplayOptions {
     pub timers: bool,
     /// Each log has its own commitIndex. Otherwise an entry is solid in every log once it is committed.
     pub commits: bool,
-    /// Shows lastApplied, nextIndex and matchIndex, and what each node is busy with.
+    /// Shows what each node is busy with.
     pub details: bool,
+    /// The marks to add to the logs.
+    pub marks: Vec<LogMark>,
+    /// A log cell's large text is its term, as in the paper's figures.
+    pub large_terms: bool,
     /// The run is a lesson's, so its logs should fit without scrolling.
     pub is_lesson: bool,
     /// Whether the lesson has introduced logs, so that its figure shows them.
@@ -76,6 +80,8 @@ impl Default for DisplayOptions {
             timers: true,
             commits: true,
             details: true,
+            marks: Vec::new(),
+            large_terms: false,
             is_lesson: false,
             logs: true,
             no_ops: true,

@@ -21,6 +21,7 @@ use crate::panels::panel::PanelProps;
 use crate::widgets::size::{SizeWatch, use_size};
 use ghosts::Ghosts;
 use grid::Grid;
+use raftwerk_sim::scenario::LogMark;
 use raftwerk_wire::view::{ClusterView, EventView, LostEntry, SHOWN_KEYS};
 use row::Rows;
 use web_sys::Element;
@@ -28,7 +29,7 @@ use yew::prelude::*;
 
 /// From this row height on, a cell has its term on a second line.
 const TWO_LINE_MIN_HEIGHT: f64 = 36.0;
-/// Below these column widths, a cell abbreviates its term, and then shows nothing but the term.
+/// Below these column widths, a cell abbreviates its term, and then a large term hides the label.
 const FULL_TERM_MIN_WIDTH: f64 = 50.0;
 const LABEL_MIN_WIDTH: f64 = 34.0;
 
@@ -115,25 +116,16 @@ pub fn Logs(props: &PanelProps) -> Html {
     };
     let display = &props.display;
     let cards = || props.view.nodes.iter();
-    let mut entries = cards()
-        .filter_map(|card| card.view.as_ref())
-        .flat_map(|node| &node.log.entries);
-    // A lesson that follows no key and shows no membership entry is about the entries' terms, like
-    // the figures in the Raft paper. Its cells then give the term priority over the label.
-    let emphasizes_terms = display.is_lesson
-        && display.terms
-        && display.key.is_none()
-        && entries.all(|entry| entry.kind != "members");
     let fits_only_one_line = grid.row_height < TWO_LINE_MIN_HEIGHT;
-    let hides_labels = grid.pitch < LABEL_MIN_WIDTH || emphasizes_terms && fits_only_one_line;
+    let hides_labels = display.large_terms && (grid.pitch < LABEL_MIN_WIDTH || fits_only_one_line);
     let class = classes!(
         "logs",
         props.large.then_some("large"),
-        emphasizes_terms.then_some("by-term"),
+        display.large_terms.then_some("by-term"),
         (props.reduced_motion || props.caps.is_live()).then_some("still"),
         fits_only_one_line.then_some("one-line"),
         (grid.pitch < FULL_TERM_MIN_WIDTH).then_some("short-term"),
-        (display.terms && hides_labels).then_some("term-only"),
+        hides_labels.then_some("term-only"),
     );
     let style = format!(
         "--pitch:{:.3}px;--row:{}px;--scale:{:.2};--columns:{};--rows:{}",
@@ -174,7 +166,9 @@ pub fn Logs(props: &PanelProps) -> Html {
                     </div>
                 }
             </div>
-            if let Some(lost) = lost.filter(|_| props.large) { { lost } } else { { legend(props) } }
+            if let Some(lost) = lost.clone().filter(|_| props.large) { { lost } }
+            // The story's figures have no room for both, and draw no mark that needs the legend.
+            if !props.large || lost.is_none() || display.commits { { legend(props) } }
             { summary::table(&props.view) }
         </section>
     }
@@ -198,11 +192,6 @@ fn lists_every_key(view: &ClusterView) -> bool {
     let mut stores = nodes.map(|node| &node.store);
     stores.clone().all(|store| store.keys <= SHOWN_KEYS)
         && stores.any(|store| !store.items.is_empty())
-}
-
-/// Whether entries that are not on disk yet are marked. In the playground, the mark would only flicker.
-fn marks_unsynced(props: &PanelProps) -> bool {
-    props.display.commits && (props.display.details || props.display.is_lesson)
 }
 
 /// A single click handler for all cells, which identifies the entry from its data attributes.
@@ -247,10 +236,11 @@ fn legend(props: &PanelProps) -> Html {
             { item("key", dashed) }
             if !display.is_local { { item("key conflict", t!("logs.conflict")) } }
             if display.commits { { item("commit-index", "commitIndex") } }
-            if marks_unsynced(props) { { item("wavy", t!("logs.not_disk")) } }
-            if display.details {
-                { item("marker applied", "lastApplied") }{ item("marker match", "matchIndex") }{ item("marker next", "nextIndex") }
-            }
+            { for display.marks.iter().map(|mark| match mark {
+                LogMark::Unsynced => item("wavy", t!("logs.not_disk")),
+                LogMark::Applied => item("marker applied", "lastApplied"),
+                LogMark::Progress => html! { <>{ item("marker match", "matchIndex") }{ item("marker next", "nextIndex") }</> },
+            }) }
         </div>
     }
 }

@@ -109,6 +109,8 @@ pub enum Verdict {
 /// The progress of an attempt at one position in the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChallengeView {
+    /// The position at which the reader takes over.
+    pub start: u64,
     /// The number of goals reached.
     pub reached: usize,
     /// The latest near miss, as an index into [`Challenge::near_misses`].
@@ -226,6 +228,7 @@ impl Attempt {
     pub fn view(&self, position: u64) -> ChallengeView {
         let near_miss = self.near_misses.iter().rfind(|(at, _)| *at <= position);
         ChallengeView {
+            start: self.start_position,
             near_miss: near_miss.map(|(_, miss)| *miss),
             reached: self.goal_positions.partition_point(|at| *at <= position),
             verdict: self

@@ -118,6 +118,9 @@ pub struct ScenarioFile {
     /// Whether the lesson is about an implementation detail.
     #[serde(default)]
     pub advanced: bool,
+    /// Whether only links and the search lead to the lesson.
+    #[serde(default)]
+    pub unlisted: bool,
     /// What the web UI draws.
     #[serde(default)]
     pub show: Show,

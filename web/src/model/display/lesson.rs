@@ -48,6 +48,8 @@ impl DisplayOptions {
             timers: shows(Detail::Timers),
             commits: shows(Detail::Commits),
             details: shows(Detail::Internals),
+            marks: file.show.marks.clone(),
+            large_terms: file.show.large_terms,
             is_lesson: true,
             logs: shows(Detail::Logs),
             no_ops: file.id != lessons::BEFORE_ELECTIONS,
@@ -78,6 +80,15 @@ mod tests {
         assert_eq!(first.key.as_deref(), Some("x"));
         assert!(!options("cold-start", 1).terms && options("cold-start", usize::MAX).terms);
         assert!(options("two-leaders", 1).terms);
+    }
+
+    #[test]
+    fn only_the_paper_figures_have_large_terms() {
+        let mut files = lessons::all();
+        files.extend_from_slice(crate::model::challenges::all());
+        files.retain(|file| DisplayOptions::of_file(file, 1).large_terms);
+        let ids = Vec::from_iter(files.iter().map(|file| file.id.as_str()));
+        assert_eq!(ids, ["figure-7", "figure-8"]);
     }
 
     #[test]

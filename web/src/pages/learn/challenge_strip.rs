@@ -32,6 +32,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         reached: goals_reached,
         near_miss,
         verdict,
+        ..
     } = props.progress;
     // The first item is the current challenge, and the second is the challenge to offer next.
     let mut remaining = all().iter().skip_while(|file| file.id != lesson.id);

@@ -84,13 +84,13 @@ impl Grid {
         } else {
             PITCH * scale
         };
-        // A lesson may shrink its columns to fit the whole log. If it follows no key, its cells
-        // show only terms, and so may shrink further.
-        let smallest_pitch = match (display.is_lesson, &display.key) {
-            (false, _) => preferred_pitch,
-            _ if display.own_node.is_some() => MIN_DECISION_PITCH,
-            (true, Some(_)) => MIN_PITCH,
-            (true, None) => MIN_TERM_PITCH,
+        // A lesson may shrink its columns to fit the whole log. Cells with large terms may drop
+        // their labels, and so shrink further.
+        let smallest_pitch = match display.is_lesson {
+            false => preferred_pitch,
+            true if display.large_terms => MIN_TERM_PITCH,
+            true if display.own_node.is_some() => MIN_DECISION_PITCH,
+            true => MIN_PITCH,
         };
         let columns = |pitch: f64| (width / pitch).round().max(1.0) as u64;
         let visible = (last - first + 1)
@@ -164,6 +164,7 @@ mod tests {
         };
         let display = DisplayOptions {
             is_lesson,
+            large_terms: is_lesson,
             ..DisplayOptions::default()
         };
         Grid::new(&view, &display, Capabilities::SIMULATED, (400.0, 280.0))

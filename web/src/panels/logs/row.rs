@@ -16,6 +16,7 @@ use crate::stage::node::{CROWN, condition_attribute};
 use crate::widgets::cell;
 use raftwerk_core::trace::Role;
 use raftwerk_kv::labels;
+use raftwerk_sim::scenario::LogMark;
 use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
@@ -162,7 +163,8 @@ impl Rows<'_> {
         let entry = entry::labeled_copy(entry, &props.view.nodes);
         let index = entry.index;
         let term = entry.term;
-        let is_unsynced = index > node.disk.durable && super::marks_unsynced(props);
+        let is_unsynced =
+            index > node.disk.durable && props.display.marks.contains(&LogMark::Unsynced);
         // Flag an entry that replaced a committed one, which only a broken rule can cause.
         let lost = props.view.lost.as_ref().filter(|lost| lost.committed);
         let replaces_lost =
@@ -246,7 +248,7 @@ impl Rows<'_> {
         })
     }
 
-    /// Marks commitIndex and, with details, lastApplied and the leader's nextIndex and matchIndex.
+    /// Marks commitIndex and, on request, lastApplied and the leader's nextIndex and matchIndex.
     fn markers(&self, card: &NodeCard, node: &NodeView) -> Html {
         let grid = self.grid;
         let display = &self.props.display;
@@ -264,12 +266,12 @@ impl Rows<'_> {
                 <i class="commit-index" style={grid.column_style(node.commit + 1)} data-commit={node.commit.to_string()}
                     title={t!("logs.commit_index", node = id, index = node.commit)} />
             }
-            if display.details {
-                if is_running { { marker("applied", node.applied, t!("logs.last_applied", node = id, index = node.applied)) } }
-                if let Some(peer) = peer {
-                    { marker("match", peer.matched, t!("logs.match_index", node = id, index = peer.matched)) }
-                    { marker("next", peer.next, t!("logs.next_index", node = id, index = peer.next)) }
-                }
+            if is_running && display.marks.contains(&LogMark::Applied) {
+                { marker("applied", node.applied, t!("logs.last_applied", node = id, index = node.applied)) }
+            }
+            if let Some(peer) = peer.filter(|_| display.marks.contains(&LogMark::Progress)) {
+                { marker("match", peer.matched, t!("logs.match_index", node = id, index = peer.matched)) }
+                { marker("next", peer.next, t!("logs.next_index", node = id, index = peer.next)) }
             }
         </> }
     }

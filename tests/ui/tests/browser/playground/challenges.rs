@@ -6,6 +6,15 @@ use anyhow::Result;
 use raftwerk_tests::Viewport;
 
 #[tokio::test]
+async fn feed_omits_the_set_up_of_a_challenge() -> Result<()> {
+    let (mut browser, _server) = open_stage(Viewport::DESKTOP, "?lesson=first-bug").await?;
+    browser.find(".feed > ol:empty").await?;
+    browser.click("[data-action=write]").await?;
+    browser.wait_for_text(".feed li", "x=2").await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
 async fn solved_challenge_can_be_shared() -> Result<()> {
     let (mut browser, _server) = open_url(Viewport::DESKTOP, "?challenges").await?;
     browser.click("[data-challenge=two-crowns]").await?;

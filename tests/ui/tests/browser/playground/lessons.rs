@@ -4,7 +4,7 @@ use super::helpers::{
     choose_language, open_playground, open_playground_with, open_stage, open_tab,
 };
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact};
+use raftwerk_tests::{Browser, Viewport, artifact, root};
 
 /// Clicks the lesson's Continue, task or Skip button. Returns true once the lesson has finished.
 pub const ADVANCE_LESSON: &str = "const lesson = document.getElementById('lesson'); \
@@ -73,12 +73,12 @@ async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
 /// Skip only speeds playback up and omits no event, so every lesson must reach its last caption.
 #[tokio::test]
 async fn every_lesson_finishes() -> Result<()> {
-    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    let (mut browser, server) = open_playground(Viewport::DESKTOP).await?;
     browser.click("#lessons-open").await?;
     let ids = "return [...document.querySelectorAll('[data-lesson]')].map(b => b.dataset.lesson)";
     let ids: Vec<String> = serde_json::from_value(browser.script(ids).await?)?;
     // The story's test plays its five chapters, which have no cards.
-    ensure!(ids.len() >= 31, "{ids:?}");
+    ensure!(ids.len() >= 25, "{ids:?}");
     ensure!(ids[0] == "split-vote", "the first one is {}", ids[0]);
     for id in ids {
         browser.click("#lessons-open").await?;
@@ -86,6 +86,21 @@ async fn every_lesson_finishes() -> Result<()> {
         browser.find("#lesson[data-standing='going']").await?;
         finish_lesson(&browser).await?;
         browser.wait_for_text("#lesson .said", "Remember: ").await?;
+    }
+    // Only a link or the search opens an unlisted lesson.
+    for file in std::fs::read_dir(root().join("static/scenarios"))? {
+        let path = file?.path();
+        if path.extension().is_none_or(|extension| extension != "json") {
+            continue;
+        }
+        let file: serde_json::Value = serde_json::from_slice(&std::fs::read(path)?)?;
+        if let Some(id) = file["id"].as_str().filter(|_| file["unlisted"] == true) {
+            browser
+                .goto(&format!("{}?lesson={id}", server.url()))
+                .await?;
+            browser.find("#lesson[data-standing='going']").await?;
+            finish_lesson(&browser).await?;
+        }
     }
     browser.ensure_no_console_errors().await
 }

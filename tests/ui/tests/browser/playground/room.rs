@@ -3,6 +3,7 @@
 
 use super::helpers::{
     leader, open_playground, open_playground_with, open_stage, open_tab, put, speed_up,
+    wait_until_uncovered,
 };
 use super::overlap::{overlaps, overlaps_at};
 use super::present::page_to_caption;
@@ -187,6 +188,32 @@ async fn lesson_button_is_visible_on_short_phone() -> Result<()> {
         })
         .await?;
         browser.ensure_no_console_errors().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn legend_names_every_mark_in_every_window() -> Result<()> {
+    for (query, words) in [
+        ("?lesson=probe-and-replicate", "matchIndex"),
+        ("?lesson=lagging-commit", "lastApplied"),
+        ("?lesson=slow-disks", "on disk"),
+        ("?lesson=figure-7", "commitIndex"),
+    ] {
+        let (browser, _server) = open_stage(Viewport::DESKTOP, query).await?;
+        browser.wait_for_text(".legend", words).await?;
+        for (width, height) in [(1366, 650), (800, 500), (390, 664)] {
+            let viewport = Viewport {
+                width,
+                height,
+                mobile: false,
+            };
+            browser.resize(viewport).await?;
+            browser.script(NEXT_PAINT).await?;
+            wait_until_uncovered(&browser, ".legend span:not(:has(.committed))")
+                .await
+                .with_context(|| format!("{query} at {width}x{height}"))?;
+        }
     }
     Ok(())
 }

@@ -91,8 +91,10 @@ impl Entry {
         }
     }
 
+    /// `None` for an entry that the Learn page shows only as a search result.
     pub(super) fn track(&self) -> Option<Track> {
         match &self.kind {
+            Kind::Lesson(file) if file.unlisted => None,
             Kind::Lesson(file) => Some(Track::of(file)),
             Kind::Ranges(_) => Some(Track::Extras),
             Kind::Round(_) => Some(Track::Rounds),
@@ -285,6 +287,20 @@ mod tests {
         let mut tracks = Vec::from_iter(in_tracks(&Track::PATH).iter().filter_map(Entry::track));
         tracks.dedup();
         assert_eq!(tracks, Track::PATH);
+    }
+
+    #[test]
+    fn an_unlisted_lesson_is_only_in_the_search() {
+        use super::super::search::{Hit, find};
+        let listed = in_tracks(&[Track::Story, Track::Paper, Track::Extras]);
+        assert_eq!(listed.len(), 30);
+        for file in lessons::all() {
+            let is_listed = listed.iter().any(|entry| entry.id == file.id);
+            let hits = find(text(&file, "title"));
+            let is_own = |hit: &Hit| matches!(hit, Hit::Lesson(id) if *id == file.id);
+            assert_eq!(is_listed, !file.unlisted, "{}", file.id);
+            assert!(is_listed || hits.iter().any(is_own), "{}", file.id);
+        }
     }
 
     #[test]
