@@ -11,8 +11,6 @@ mod situation;
 
 pub use advice::Advice;
 pub use claim::Claim;
-#[cfg(test)]
-pub use claim::TimeoutReason;
 
 use crate::model::entry::CommittedLog;
 use crate::model::foresight::Foresight;

@@ -6,6 +6,7 @@
 //!
 //! Node fields: `role`, `term`, `vote`, `leader`, `commit`, `applied`, `last`, `last_term`,
 //! `first`, `durable`, `disk_term`, `disk_vote`, `writing`, `up`, `condition`, `yes` (votes),
+//! `timeout` (the length of the election timer in milliseconds),
 //! `revision`, `keys`, `voters`, `learners`, `snapshot`, `fenced`, `entry(3)` (the entry's term),
 //! `key(x)`, `peer(2).next`, `.match`, `.pace`, `.in_flight`, and `hears` and `heard` (the number
 //! of open inbound and outbound links).
@@ -105,8 +106,8 @@ impl fmt::Display for Value {
 /// The fields that an expression can read from a node, as in `S1.commit`; `node_field` defines
 /// them. This list and those below serve both to validate names and as the text of error messages.
 const NODE_FIELDS: &str = "role, term, vote, leader, commit, applied, last, last_term, first, durable, \
-                    disk_term, disk_vote, writing, up, condition, yes, revision, keys, voters, \
-                    learners, snapshot, fenced, entry(3), key(x), peer(2), hears, heard";
+                    disk_term, disk_vote, writing, up, condition, yes, timeout, revision, keys, \
+                    voters, learners, snapshot, fenced, entry(3), key(x), peer(2), hears, heard";
 const PEER_FIELDS: &str = "next, match, pace, in_flight";
 const CLIENT_FIELDS: &str = "waiting, done, outcome, read, answer";
 const ROOT_NAMES: &str = "S1, C1, least.commit, most.commit, leader, committed, violation, count(Kind, \
@@ -450,6 +451,7 @@ fn numeric_field(view: &NodeView, name: &str) -> Option<Value> {
         "disk_vote" => optional(view.disk.vote),
         // The number of disk writes in flight.
         "writing" => count(view.disk.writing),
+        "timeout" => optional(view.election.map(|timer| (timer.due - timer.set) / 1_000)),
         "revision" => Value::Number(view.store.revision),
         "keys" => count(view.store.keys),
         "snapshot" => optional(view.snapshot.as_ref().map(|snapshot| snapshot.last)),

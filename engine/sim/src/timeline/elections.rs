@@ -3,7 +3,7 @@
 use super::obstacles::{is_connected, is_stalled, minority, running};
 use crate::group::GroupView;
 use raftwerk_core::trace::{Kind, Role};
-use raftwerk_core::{Body, NodeId, View};
+use raftwerk_core::{Body, Members, NodeId, Term, View};
 
 /// A candidacy that has ended while its term has no leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct FailedElection {
 pub enum Defeat {
     /// It crashed.
     Crashed,
+    /// It was restarted with other timeouts.
+    Restarted,
     /// It cannot exchange messages with a quorum.
     NoMajority {
         /// The running voters that it reaches, including itself.
@@ -34,6 +36,11 @@ pub enum Defeat {
     SplitVote(Vec<u64>),
     /// A vote that it needs waits for a stalled disk.
     StalledDisk,
+    /// Its timer expired while a vote that it needs was being written to a working disk.
+    SlowDisk {
+        /// How long the timer ran, in microseconds.
+        timeout: u64,
+    },
     /// It had too few votes for another reason, such as lost messages.
     TooFewVotes,
     /// It learned of a later term first.
@@ -82,6 +89,9 @@ impl GroupView<'_> {
             }) && is_quorum(view, &|peer| {
                 reached(peer).is_some_and(|peer| has_voted(&peer))
             }) && !is_quorum(view, &may_count)
+                && view
+                    .membership()
+                    .is_some_and(|known| !has_winning_votes(self, &known.members, term))
         };
         let is_counting = || {
             self.messages().any(|(_, _, message)| {
@@ -135,7 +145,12 @@ impl Candidates {
             let mut events = group.world.last_step_events().iter();
             events.any(|view| view.event.node.0 == node && is_match(&view.event.kind))
         };
-        let has_timed_out = happened(|kind| matches!(kind, Kind::ElectionTimedOut { .. }));
+        let mut events = group.world.last_step_events().iter();
+        let timeout = events.find_map(|view| match view.event.kind {
+            Kind::ElectionTimedOut { waited, .. } if view.event.node.0 == node => Some(waited.0),
+            _ => None,
+        });
+        let has_timed_out = timeout.is_some();
         if election.is_pre_vote {
             // A denied pre-vote has its own trace event.
             return has_timed_out && matches!(election.reason, Defeat::NoMajority { .. });
@@ -152,8 +167,14 @@ impl Candidates {
             return false;
         }
         let term = group.raft(node).map(|raft| raft.view().term().0);
-        if term.is_none() || happened(|kind| matches!(kind, Kind::Booted { .. })) {
+        if let Defeat::SlowDisk { .. } = election.reason {
+            election.reason =
+                timeout.map_or(Defeat::TooFewVotes, |timeout| Defeat::SlowDisk { timeout });
+        }
+        if term.is_none() {
             election.reason = Defeat::Crashed;
+        } else if happened(|kind| matches!(kind, Kind::Booted { .. })) {
+            election.reason = Defeat::Restarted;
         } else if election.reason == Defeat::TooFewVotes
             && !has_timed_out
             && term > Some(election.term)
@@ -202,16 +223,50 @@ fn defeat(group: GroupView, view: View) -> Option<Defeat> {
     let mut candidates = Vec::from_iter((1..=group.setup().nodes).filter_map(vote_of));
     candidates.sort_unstable();
     candidates.dedup();
-    let lacks_votes = |to: &u64| minority(members, |peer| vote_of(peer) == Some(*to)).is_some();
-    if minority(members, is_available).is_some() && candidates.iter().all(lacks_votes) {
+    let is_counted = |peer: u64| view.votes().contains(&(NodeId(peer), true));
+    let is_syncing = |peer: u64| {
+        let on_disk = group.replica(peer).map(|peer| peer.disk.hard_state());
+        is_reached(peer)
+            && !is_stalled(group, peer)
+            && !is_counted(peer)
+            && running(group, peer).is_some_and(|peer| peer.writing() > 0)
+            && vote_of(peer) == Some(node)
+            && on_disk.is_some_and(|state| state.term < view.term() || state.vote.is_none())
+    };
+    // `has_failed` fills in the timeout.
+    let slow_disk = Defeat::SlowDisk { timeout: 0 };
+    // A candidate requests no vote before its own is on disk, so it has no rivals yet.
+    if is_syncing(node) {
+        return Some(slow_disk);
+    }
+    if minority(members, is_available).is_some() && !has_winning_votes(group, members, view.term())
+    {
         return Some(Defeat::SplitVote(candidates));
     }
     let can_store = |peer: u64| is_reached(peer) && !is_stalled(group, peer);
+    let will_count = |peer: u64| is_counted(peer) || is_syncing(peer);
     Some(
         if is_stalled(group, node) || minority(members, can_store).is_some() {
             Defeat::StalledDisk
+        } else if minority(members, will_count).is_none() {
+            slow_disk
         } else {
             Defeat::TooFewVotes
         },
     )
+}
+
+/// Whether a quorum has voted for one candidate, even if that has not received all of these votes.
+/// A crashed node's vote is the one on its disk.
+fn has_winning_votes(group: GroupView, members: &Members, term: Term) -> bool {
+    let vote_of = |peer: u64| {
+        let peer = group.replica(peer)?;
+        let on_disk = peer.disk.hard_state();
+        let (own_term, vote) = peer.raft().map_or((on_disk.term, on_disk.vote), |raft| {
+            (raft.view().term(), raft.view().vote())
+        });
+        vote.filter(|_| own_term == term)
+    };
+    let mut candidates = (1..=group.setup().nodes).filter_map(vote_of);
+    candidates.any(|to| minority(members, |peer| vote_of(peer) == Some(to)).is_none())
 }

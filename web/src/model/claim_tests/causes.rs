@@ -1,8 +1,7 @@
 //! Checks the causes that the feed gives for setbacks, losses and failed elections, and the
 //! nodes that the headline blames.
 
-use super::truth::{Timeout, Truth, has, running};
-use crate::model::headline::TimeoutReason;
+use super::truth::{Timeout, Truth, has, has_majority_vote, running};
 use crate::model::narration::{Removed, Setback};
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Kind, Role};
@@ -58,12 +57,17 @@ impl Truth {
                     let unheard = self
                         .nodes()
                         .filter(|other| !self.group().reaches(*other, node));
+                    let linked = self.nodes().filter(|other| {
+                        let mut relays = self.nodes().filter(|id| self.running(*id).is_some());
+                        relays.any(|id| self.is_open(node, id) && self.is_open(id, *other))
+                    });
                     self.timeouts.push(Timeout {
                         node,
                         term,
                         is_forced: self.action == Some(Action::TimeOut(node)),
                         has_quorum: self.has_quorum(node),
                         unheard: unheard.collect(),
+                        linked: linked.collect(),
                     });
                 }
                 Kind::BecameFollower {
@@ -74,15 +78,20 @@ impl Truth {
         }
     }
 
-    /// Whether `by` timed out for this reason, and thereby began a term that deposed `old`.
-    pub fn blame_holds(&self, old: u64, by: u64, reason: TimeoutReason) -> bool {
+    /// Whether `by` timed out for the reason in `sentence`, and thereby began a term that deposed
+    /// `old`. This reads the words, because they may say more than the typed reason behind them.
+    pub fn blame_holds(&self, old: u64, by: u64, sentence: &str) -> bool {
         self.timeouts.iter().any(|timeout| {
-            let reason_holds = match reason {
-                TimeoutReason::Forced => timeout.is_forced,
-                TimeoutReason::CutOff => !timeout.has_quorum,
-                TimeoutReason::LinkCut => !timeout.is_forced && timeout.unheard.contains(&old),
-                TimeoutReason::NoHeartbeat => !timeout.is_forced,
-            };
+            let is_unheard = !timeout.is_forced && timeout.unheard.contains(&old);
+            let reasons = [
+                ("was made to time out", timeout.is_forced),
+                ("cut off", !timeout.linked.contains(&old)),
+                ("reached no majority", !timeout.has_quorum),
+                ("could not hear", is_unheard),
+                ("heard no heartbeat", !timeout.is_forced),
+            ];
+            let mut given = reasons.iter().filter(|(words, _)| sentence.contains(words));
+            let reason_holds = given.clone().count() > 0 && given.all(|(_, holds)| *holds);
             timeout.node == by && reason_holds && self.deposed.contains(&(old, timeout.term))
         })
     }
@@ -148,7 +157,15 @@ impl Truth {
         let candidate = self.before.main().raft(node).unwrap().view();
         let voters = &candidate.membership().unwrap().members;
         let reason_holds = match &election.reason {
-            Defeat::Crashed => self.running(node).is_none() || self.action.is_some(),
+            Defeat::Crashed => self.running(node).is_none(),
+            Defeat::Restarted => self.running(node).is_some() && self.action.is_some(),
+            Defeat::SlowDisk { timeout } => {
+                let mut events = self.world.last_step_events().iter();
+                let mut voters = self.nodes().filter_map(|id| running(&self.before, id));
+                events.any(|view| {
+                    matches!(view.event.kind, Kind::ElectionTimedOut { waited, .. } if waited.0 == *timeout)
+                }) && voters.any(|voter| voter.vote() == Some(NodeId(node)) && voter.writing() > 0)
+            }
             Defeat::NoMajority { reached, all } => {
                 reaches_minority(&self.before, node, *reached, *all)
             }
@@ -158,6 +175,7 @@ impl Truth {
                 .any(|view| view.last() > candidate.last()),
             Defeat::SplitVote(rivals) => {
                 rivals.len() > 1
+                    && !has_majority_vote(&self.before, term)
                     && rivals
                         .iter()
                         .all(|id| self.votes.contains(&(*id, term, *id)))

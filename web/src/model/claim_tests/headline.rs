@@ -1,6 +1,6 @@
 //! Checks the facts in a headline.
 
-use super::truth::{Truth, logged};
+use super::truth::{Truth, has_majority_vote, logged};
 use crate::model::entry::Copies;
 use crate::model::headline::Claim;
 use raftwerk_core::trace::Role;
@@ -104,8 +104,8 @@ impl Truth {
                     && self.has_quorum(*old)
                     && self.led.iter().any(|(id, led)| id == old && led < term)
             }
-            Claim::Disrupted { old, by, reason } => {
-                !group.setup().switches.pre_vote && self.blame_holds(*old, *by, *reason)
+            Claim::Disrupted { old, by, .. } => {
+                !group.setup().switches.pre_vote && self.blame_holds(*old, *by, &claim.text())
             }
             Claim::MessageLoss {
                 per_million,
@@ -216,12 +216,14 @@ impl Truth {
         }
     }
 
-    /// Whether a term has several candidates, and no leader so far.
+    /// Whether a term has several candidates, none with a majority of the votes, and no leader so far.
     pub fn is_split(&self, term: u64) -> bool {
         let candidates = self
             .nodes()
             .filter(|node| self.votes.contains(&(*node, term, *node)));
-        candidates.count() > 1 && self.led.iter().all(|(_, won)| *won != term)
+        candidates.count() > 1
+            && !has_majority_vote(&self.world, term)
+            && self.led.iter().all(|(_, won)| *won != term)
     }
 
     fn has_stepped_down(&self, node: u64) -> bool {

@@ -78,8 +78,13 @@ pub(super) fn assert_rows_in_order(run: &Run) {
         let reports_commit = ["is committed, because", "is committed after all"]
             .iter()
             .any(|words| row.text.contains(words));
+        let confirms_here = events.clone().any(|view| {
+            view.step == row.position && matches!(view.event.kind, Kind::ReadConfirmed { .. })
+        });
         assert!(
-            nodes.iter().all(has_acted) && (commits_here || !reports_commit),
+            nodes.iter().all(has_acted)
+                && (commits_here || !reports_commit)
+                && (confirms_here || !row.text.contains("still leads")),
             "seed {}: {:?} is out of place in {:#?}",
             run.history.setup().seed,
             row.text,
@@ -142,6 +147,8 @@ fn a_fault_between_any_two_steps_keeps_the_rows_in_order() {
         let mut moments = Vec::new();
         act(&mut run, &format!("ask 1 at {leader}: put x=1"));
         play(&mut run, 120, |run| moments.push(fork(run)));
+        act(&mut run, &format!("ask 1 at {leader}: get x"));
+        play(&mut run, 120, |run| moments.push(fork(run)));
         for command in [
             format!("crash {leader}"),
             format!("time-out {}", leader % 5 + 1),
@@ -153,7 +160,7 @@ fn a_fault_between_any_two_steps_keeps_the_rows_in_order() {
         for moment in &moments {
             // The fault hits the node that has just acted.
             let node = moment.events.last().unwrap().event.node.0;
-            for fault in ["crash", "isolate"] {
+            for fault in ["crash", "freeze", "isolate"] {
                 let mut run = fork(moment);
                 act(&mut run, &format!("{fault} {node}"));
                 play(&mut run, 50, |run| assert_rows_in_order(run));
@@ -168,7 +175,7 @@ fn a_fault_between_any_two_steps_keeps_the_rows_in_order() {
 fn a_node_that_is_blamed_has_timed_out_for_the_given_reason() {
     let mut report = Report::default();
     let mut reasons = std::collections::BTreeSet::new();
-    for seed in super::seeds(24) {
+    for seed in super::seeds(32) {
         let (mut run, leader) = settled(Setup {
             seed,
             ..default_setup()
@@ -176,18 +183,18 @@ fn a_node_that_is_blamed_has_timed_out_for_the_given_reason() {
         let first = leader % 5 + 1;
         let second = first % 5 + 1;
         let mut read = |run: &mut Run| run.read_headline_and_marks(Tried::default());
-        let faults = match seed % 3 {
-            0 => vec![
-                Action::Cut {
-                    from: leader,
-                    to: first,
-                },
-                Action::Cut {
-                    from: first,
-                    to: leader,
-                },
-            ],
+        let cut_link = |other: u64| {
+            [(leader, other), (other, leader)].map(|(from, to)| Action::Cut { from, to })
+        };
+        let faults = match seed % 4 {
+            0 => cut_link(first).into(),
             1 => vec![Action::Partition(vec![vec![first, second]])],
+            // One node links the leader to the others.
+            2 => Vec::from_iter(
+                [first, second, second % 5 + 1]
+                    .into_iter()
+                    .flat_map(cut_link),
+            ),
             _ => vec![
                 Action::Cut {
                     from: first,
@@ -200,7 +207,7 @@ fn a_node_that_is_blamed_has_timed_out_for_the_given_reason() {
             run.history.act(fault, run.history.now()).unwrap();
             run.record_events();
         }
-        play(&mut run, 120 + 20 * (seed % 24), &mut read);
+        play(&mut run, 120 + 30 * (seed % 32), &mut read);
         act(&mut run, "heal");
         play(&mut run, 350, &mut read);
         run.check(&format!("seed {seed}"), &mut report);
@@ -212,7 +219,7 @@ fn a_node_that_is_blamed_has_timed_out_for_the_given_reason() {
         }));
     }
     report.assert_all_true();
-    for reason in ["CutOff", "Forced", "LinkCut"] {
+    for reason in ["NoMajority", "Forced", "LinkCut"] {
         assert!(reasons.contains(reason), "never blamed: {reason}");
     }
 }

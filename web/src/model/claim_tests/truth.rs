@@ -16,6 +16,8 @@ pub struct Timeout {
     pub has_quorum: bool,
     /// The nodes whose messages could not reach it.
     pub unheard: Vec<u64>,
+    /// The nodes that it could reach, directly or through one other node.
+    pub linked: Vec<u64>,
 }
 
 pub struct Truth {
@@ -219,6 +221,19 @@ pub fn running(world: &World, node: u64) -> Option<View<'_>> {
     let (_, _, condition) = world.main().node_status(node)?;
     let view = world.main().raft(node)?.view();
     (condition == NodeCondition::Up && view.fenced().is_none()).then_some(view)
+}
+
+/// Whether most voters have voted for the same candidate. A crashed node's vote is on its disk.
+pub fn has_majority_vote(world: &World, term: u64) -> bool {
+    let cards = world.main().view(world.now()).nodes;
+    let nodes = || cards.iter().flat_map(|card| &card.view);
+    nodes().any(|candidate| {
+        let is_supporter = |id: &&u64| {
+            nodes().any(|node| (node.id, node.term, node.vote) == (**id, term, Some(candidate.id)))
+        };
+        candidate.outgoing.is_empty()
+            && 2 * candidate.voters.iter().filter(is_supporter).count() > candidate.voters.len()
+    })
 }
 
 pub fn term_led(world: &World, node: u64) -> Option<u64> {

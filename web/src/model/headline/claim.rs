@@ -11,8 +11,8 @@ use raftwerk_wire::view::EntryView;
 pub enum TimeoutReason {
     /// The user fired its timer.
     Forced,
-    /// It reached no majority at the time.
-    CutOff,
+    /// It reached no majority at the time. It may have reached some nodes, so it was not "cut off".
+    NoMajority,
     /// The link from the leader was cut.
     LinkCut,
     /// Nothing more is known.
@@ -314,7 +314,7 @@ impl Claim {
             Claim::Disrupted { old, by, reason } => {
                 let cause = match reason {
                     TimeoutReason::Forced => t!("headline.disrupted_forced", old, by),
-                    TimeoutReason::CutOff => t!("headline.disrupted_cut_off", old, by),
+                    TimeoutReason::NoMajority => t!("headline.disrupted_minority", old, by),
                     TimeoutReason::LinkCut => t!("headline.disrupted_link", old, by),
                     TimeoutReason::NoHeartbeat => t!("headline.disrupted", old, by),
                 };

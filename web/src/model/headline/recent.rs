@@ -121,8 +121,8 @@ fn disruption(sources: &Sources, event_index: usize, since: u64) -> Option<Disru
     });
     let reason = match start.step >= since {
         true if is_forced => TimeoutReason::Forced,
-        _ if was_futile => TimeoutReason::CutOff,
         true if is_cut(sources.view, old, by) => TimeoutReason::LinkCut,
+        _ if was_futile => TimeoutReason::NoMajority,
         true => TimeoutReason::NoHeartbeat,
         // The election may have had a good reason, which the user's action has removed.
         false => return None,

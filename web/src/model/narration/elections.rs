@@ -56,6 +56,8 @@ pub fn text(node: u64, election: &FailedElection) -> String {
         }
         Defeat::NoMajority { reached, all } => t!("defeat.minority", reached, all),
         Defeat::Crashed => t!("defeat.crashed").into(),
+        Defeat::Restarted => t!("defeat.restarted").into(),
+        Defeat::SlowDisk { timeout } => t!("defeat.slow_disk", ms = timeout / 1_000),
         Defeat::LogBehind => t!("defeat.log_behind").into(),
         Defeat::StalledDisk => t!("defeat.stalled").into(),
         Defeat::TooFewVotes => t!("defeat.too_few_votes").into(),

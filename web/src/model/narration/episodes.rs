@@ -48,6 +48,8 @@ pub struct Episode {
     pub(super) key_step: usize,
     /// The step that commits the write of a request.
     pub(super) commit_step: Option<usize>,
+    /// The last step that confirms a leader for a read, and its number among all sentences.
+    confirmation: Option<(usize, usize)>,
     /// The position of the last fault before the key step.
     pub(super) last_fault: u64,
     pub(super) is_running: bool,
@@ -121,6 +123,19 @@ impl Episode {
         }
     }
 
+    /// The confirmation behind a read's result. The row reports it, and so must stand at its time:
+    /// when the response arrives, the node may no longer lead.
+    fn confirmation_of(&self, claim: &Claim) -> Option<(usize, usize)> {
+        let Claim::Result { op, .. } = claim else {
+            return None;
+        };
+        self.confirmation.filter(|(step, _)| {
+            op.read.is_some()
+                && *step > self.key_step
+                && self.steps[*step].claim == Claim::Confirmed { node: op.node }
+        })
+    }
+
     fn is_finished_by(&self, claim: &Claim) -> bool {
         match self.topic {
             Topic::Request(_) => matches!(claim, Claim::Result { .. }),
@@ -137,7 +152,7 @@ impl Episode {
 
     fn ends_in_crash(&self) -> bool {
         matches!(&self.steps[self.key_step].claim,
-            Claim::FailedElection { election, .. } if election.reason == Defeat::Crashed)
+            Claim::FailedElection { election, .. } if matches!(election.reason, Defeat::Crashed | Defeat::Restarted))
     }
 
     fn continues(&self, sources: &Sources) -> bool {
@@ -272,6 +287,7 @@ impl Grouping<'_> {
                 steps: Vec::new(),
                 key_step: 0,
                 commit_step: None,
+                confirmation: None,
                 last_fault: self.last_fault,
                 is_running: false,
                 order,
@@ -285,9 +301,13 @@ impl Grouping<'_> {
             episode.commit_step.get_or_insert(episode.steps.len());
         }
         if found.is_some() && episode.is_superseded_by(claim) {
-            episode.key_step = episode.steps.len();
-            episode.order = order;
+            let confirmation = episode.confirmation_of(claim);
+            (episode.key_step, episode.order) =
+                confirmation.unwrap_or((episode.steps.len(), order));
             episode.last_fault = self.last_fault;
+        }
+        if matches!(claim, Claim::Confirmed { .. }) && self.sources.keeps_rules() {
+            episode.confirmation = Some((episode.steps.len(), order));
         }
         if episode.is_finished_by(claim) {
             episode.finished_at.get_or_insert(self.faults);

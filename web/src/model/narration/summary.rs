@@ -65,7 +65,7 @@ impl Episode {
     /// The node that last redirected a request that has since succeeded.
     fn redirecting_node(&self) -> Option<u64> {
         let has_succeeded =
-            self.commit_step == Some(self.key_step) || is_success(&self.steps[self.key_step].claim);
+            self.commit_step == Some(self.key_step) || self.claims().any(is_success);
         let mut earlier = self.steps[..self.key_step]
             .iter()
             .rev()
@@ -141,15 +141,13 @@ impl Episode {
         let entry = truncate(&request.label(), MAX_LABEL_CHARS);
         let keeps_rules = sources.keeps_rules();
         match claim {
-            Claim::Result { op, .. } if keeps_rules && is_success(claim) => {
-                let result = truncate(op.read.as_ref()?, MAX_LABEL_CHARS);
-                self.claims().find_map(|claim| match claim {
-                    Claim::Confirmed { node } if *node == op.node => {
-                        Some(t!("episode.read", client, result, node))
-                    }
-                    _ => None,
-                })
-            }
+            Claim::Confirmed { node } => self.claims().find_map(|claim| match claim {
+                Claim::Result { op, .. } => {
+                    let result = truncate(op.read.as_ref()?, MAX_LABEL_CHARS);
+                    Some(t!("episode.read", client, result, node))
+                }
+                _ => None,
+            }),
             Claim::Committed { node, .. } => {
                 let has_trouble = |claim: &Claim| {
                     matches!(

@@ -3,6 +3,7 @@
 use super::*;
 use crate::model::headline::Headline;
 use crate::model::setup::default_setup;
+use raftwerk_sim::scenario::{Advance, Lesson};
 use raftwerk_sim::{Action as SimAction, History, Op, Setup};
 
 /// A simulated run whose narration the tests read.
@@ -553,6 +554,45 @@ fn a_restart_of_all_nodes_lists_their_losses_as_steps() {
         row.steps.iter().any(|step| step.text.contains("forgets")),
         "{row:#?}"
     );
+}
+
+/// Plays a lesson, and calls `read` with the rows at each caption.
+fn read_lesson(id: &str, mut read: impl FnMut(Vec<String>)) {
+    let file = crate::model::lessons::find(id).unwrap();
+    let (mut lesson, history) = Lesson::begin(file).unwrap();
+    let mut run = Run(history);
+    loop {
+        lesson.perform_task();
+        match lesson.advance(&mut run.0, u64::MAX) {
+            Advance::Played => {}
+            Advance::Stop => read(run.rows().into_iter().map(|row| row.text).collect()),
+            _ => break,
+        }
+    }
+}
+
+#[test]
+fn slow_disks_blames_the_disks_and_its_terms_only_rise() {
+    let mut last = Vec::new();
+    read_lesson("slow-disks", |rows| {
+        let term = |row: &String| {
+            let (_, rest) = row.split_once("erm ")?;
+            rest.split([' ', ':', '.']).next()?.parse::<u64>().ok()
+        };
+        let oldest_first = rows.iter().rev().filter_map(term);
+        assert!(oldest_first.is_sorted(), "{rows:#?}");
+        last = rows;
+    });
+    let blamed = last.iter().filter(|row| row.contains("waiting for a disk"));
+    assert!(2 * blamed.count() > last.len(), "{last:#?}");
+}
+
+#[test]
+fn a_lost_reply_is_no_split_vote() {
+    let mut all = Vec::new();
+    read_lesson("vote-once", |rows| all.extend(rows));
+    let has = |text| all.iter().any(|row| row.contains(text));
+    assert!(has("S3 crashes") && !has("split"), "{all:#?}");
 }
 
 #[test]

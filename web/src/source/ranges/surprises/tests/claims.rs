@@ -264,7 +264,7 @@ impl Truth<'_> {
             Defeat::SplitVote(rivals) => rivals.iter().all(|rival| {
                 in_term().any(|voter| voter.vote.map(|id| self.node_of(id)) == Some(*rival))
             }),
-            Defeat::TooFewVotes => {
+            Defeat::TooFewVotes | Defeat::SlowDisk { .. } => {
                 old.votes
                     .iter()
                     .filter(|vote| vote.granted == Some(true))
@@ -272,7 +272,7 @@ impl Truth<'_> {
                     < old.votes_needed
             }
             Defeat::LaterTerm => new.term > election.term,
-            Defeat::StalledDisk => false,
+            Defeat::StalledDisk | Defeat::Restarted => false,
         };
         reason_holds
             && (election.is_pre_vote || in_term().all(|replica| replica.role != Role::Leader))
