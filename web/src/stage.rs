@@ -351,7 +351,10 @@ impl Component for Stage {
         let suggestion = headline
             .as_ref()
             .and_then(|headline| headline.advice.as_ref()?.suggestion());
-        let shows_advice = display.suggestions && props.has_action_bar() && !props.past;
+        // A chapter of the story cannot open another lesson.
+        let leaves_story = props.in_story && suggestion == Some(Suggestion::Learn);
+        let shows_advice =
+            display.suggestions && props.has_action_bar() && !props.past && !leaves_story;
         // A real cluster gets no advice to break it.
         let suggestion = props
             .caps

@@ -29,6 +29,7 @@ pub enum Suggestion {
     Crash,
     Partition,
     Heal,
+    Learn,
 }
 
 /// The faults that the headline no longer suggests, because the user has tried them or they are not
@@ -76,7 +77,14 @@ impl Headline {
             foresight,
             recent,
         };
+        let advice = situation.next_step(tried);
         let (title, details) = match situation.leaders()[..] {
+            [leader]
+                if advice == Some(Advice::Learn)
+                    && let Some(conclusion) = situation.conclusion(leader) =>
+            {
+                conclusion
+            }
             [] | [_] if let Some(tie) = situation.split_vote() => tie,
             [] => situation.without_leader(),
             [leader] if situation.has_quorum(leader) => situation
@@ -89,7 +97,7 @@ impl Headline {
         let is_open_ended = matches!(title, Claim::UncommittedMajority { .. });
         Headline {
             details: situation.explain(&title, details),
-            advice: situation.next_step(tried).filter(|_| !is_open_ended),
+            advice: advice.filter(|_| !is_open_ended),
             title,
         }
     }

@@ -10,6 +10,8 @@ use std::sync::{Arc, LazyLock};
 
 /// The lesson that comes before leaders and their no-op are explained.
 pub const BEFORE_ELECTIONS: &str = "agreement";
+/// The lesson that explains the write that the playground's guided path loses.
+pub const LOST_WRITE: &str = "two-leaders";
 
 /// The JSON of each scenario.
 const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));

@@ -2,10 +2,10 @@
 
 use super::{Msg, NARROW, Stage, StageProps, menus};
 use crate::base::text::t;
-use crate::model::action::{Action, FaultSupport, Selection};
+use crate::model::action::{Action, FaultSupport, LessonCommand, Selection};
 use crate::model::headline::Suggestion;
 use crate::model::request::ANY_NODE;
-use crate::model::{nodes, partition};
+use crate::model::{lessons, nodes, partition};
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
@@ -217,10 +217,29 @@ fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
     };
     let has_link_faults = !view.cuts.is_empty() || !view.clogs.is_empty();
     let heal = Vec::from_iter(has_link_faults.then_some(Action::Intervene(SimAction::Heal)));
+    // The guided path ends in a healed network, so its last button can take the place of Heal.
+    let last = if suggestion == Some(Suggestion::Learn) {
+        let start = LessonCommand::Start(lessons::LOST_WRITE.to_string());
+        button(
+            ctx,
+            "learn",
+            t!("advice.learn_button"),
+            true,
+            vec![Action::Lesson(start)],
+        )
+    } else {
+        button(
+            ctx,
+            "heal",
+            t!("stage.heal"),
+            suggestion == Some(Suggestion::Heal),
+            heal,
+        )
+    };
     html! { <>
         if can_crash(props) { { button(ctx, "crash", &label, suggestion == Some(Suggestion::Crash), crash) } }
         { button(ctx, "partition", split, suggestion == Some(Suggestion::Partition), partition) }
-        { button(ctx, "heal", t!("stage.heal"), suggestion == Some(Suggestion::Heal), heal) }
+        { last }
     </> }
 }
 

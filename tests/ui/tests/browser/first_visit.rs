@@ -53,6 +53,31 @@ impl Visitor {
         self.tap("[data-found]").await
     }
 
+    /// Waits until exactly one button on the screen is highlighted, apart from Play, and presses it.
+    async fn press_highlighted(&self, label: &str) -> Result<()> {
+        let find = format!(
+            "document.querySelector('[data-found]')?.removeAttribute('data-found'); \
+             const found = [...document.querySelectorAll('.primary:not(#play)')].filter(button => {{ \
+                const {{x, y, width, height}} = button.getBoundingClientRect(); \
+                return button.contains(document.elementFromPoint(x + width / 2, y + height / 2)) }}); \
+             return found.length === 1 && found[0].innerText.includes('{label}') \
+                && found[0].toggleAttribute('data-found')"
+        );
+        self.browser.wait_for(&find).await?;
+        self.tap("[data-found]").await
+    }
+
+    /// Waits until the headline or a row has this text, and is neither clipped nor covered.
+    async fn wait_until_readable(&self, text: &str) -> Result<()> {
+        let is_in_view = format!(
+            "return [...document.querySelectorAll('.situation > *, .feed .sentence')].some(text => {{ \
+                const {{x, width, bottom}} = text.getBoundingClientRect(); \
+                return text.textContent.includes('{text}') && text.scrollHeight <= text.clientHeight + 1 \
+                    && text.contains(document.elementFromPoint(x + width / 2, bottom - 3)) }})"
+        );
+        self.browser.wait_for(&is_in_view).await.map(drop)
+    }
+
     async fn wait_for_stage_text(&self, text: &str) -> Result<()> {
         self.browser.wait_for_text(".stage", text).await
     }
@@ -107,10 +132,17 @@ async fn playground(viewport: Viewport) -> Result<()> {
     visitor.inject_faults_and_read("read x=1").await
 }
 
-/// Presses only the highlighted button. Each outcome and its reason must be in view.
+/// Presses only the highlighted button, from the start page into the course. Each outcome and its
+/// reason must be in view.
 async fn follow_hints(viewport: Viewport) -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let visitor = Visitor::arrive(&server.url(), viewport, "Playground").await?;
+    let mut visitor = Visitor {
+        browser: Browser::open(viewport).await?,
+        touch: viewport.mobile,
+    };
+    visitor.browser.goto(&server.url()).await?;
+    visitor.press_highlighted("playground").await?;
+    visitor.wait_until_readable("Each circle is a node").await?;
     let browser = &visitor.browser;
     // Native tests cover the pace of the default speed.
     for _ in 0..6 {
@@ -125,23 +157,29 @@ async fn follow_hints(viewport: Viewport) -> Result<()> {
         ("Heal", "No majority acknowledged x=2"),
         ("Read", "reads x=1, after a majority confirmed"),
     ] {
-        browser
-            .wait_for_text(".action-bar .primary", button)
-            .await?;
-        visitor.tap(".action-bar .primary").await?;
-        let is_in_view = format!(
-            "return [...document.querySelectorAll('.situation > *, .feed .sentence')].some(text => {{ \
-                const {{x, width, bottom}} = text.getBoundingClientRect(); \
-                return text.textContent.includes('{outcome}') && text.scrollHeight <= text.clientHeight + 1 \
-                    && text.contains(document.elementFromPoint(x + width / 2, bottom - 3)) }})"
-        );
-        browser.wait_for(&is_in_view).await?;
+        visitor.press_highlighted(button).await?;
+        visitor.wait_until_readable(outcome).await?;
     }
-    Ok(())
+    for conclusion in ["x=1 survived, and x=2 did not", "x=1 was committed, so"] {
+        visitor.wait_until_readable(conclusion).await?;
+    }
+    visitor.press_highlighted("Learn why").await?;
+    browser
+        .wait_for_text("#lesson h2", "The network breaks")
+        .await?;
+    let press = "if (document.querySelector('#lesson-next')) return true; \
+        document.querySelector('#lesson .primary')?.click()";
+    browser.wait_for(press).await?;
+    browser
+        .wait_for_text("#lesson .said", "x = 2 is gone")
+        .await?;
+    visitor.press_highlighted("Be a node").await?;
+    browser.find("#decision-facts").await?;
+    visitor.browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
-async fn hints_explain_a_lost_write_on_a_laptop() -> Result<()> {
+async fn highlighted_buttons_lead_into_the_course_on_a_laptop() -> Result<()> {
     follow_hints(Viewport {
         width: 1366,
         height: 650,
@@ -151,7 +189,7 @@ async fn hints_explain_a_lost_write_on_a_laptop() -> Result<()> {
 }
 
 #[tokio::test]
-async fn hints_explain_a_lost_write_on_a_phone() -> Result<()> {
+async fn highlighted_buttons_lead_into_the_course_on_a_phone() -> Result<()> {
     follow_hints(PHONE).await
 }
 

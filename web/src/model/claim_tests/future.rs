@@ -151,7 +151,7 @@ impl Truth {
             Advice::Write => {
                 leaders.len() == 1 && write(&mut world, leaders[0]) && recovers(&mut world)
             }
-            Advice::Read | Advice::Crash | Advice::Partition | Advice::Explore => {
+            Advice::Read | Advice::Crash | Advice::Partition | Advice::Learn | Advice::Explore => {
                 leaders.len() == 1 && self.has_quorum(leaders[0])
             }
             Advice::WriteToMinority(node) => {

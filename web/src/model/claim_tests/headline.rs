@@ -212,6 +212,13 @@ impl Truth {
                 leaders == [*node] && nodes.iter().all(has_deleted)
             }
             Claim::NeverCommitted { entry } => !is_committed(entry),
+            Claim::Survived { entry, lost } => {
+                is_committed(entry)
+                    && leaders.iter().all(|node| self.has(*node, entry))
+                    && self.nodes().any(|node| self.has_ever_had(node, lost))
+                    && !running().any(|node| self.has(node, lost))
+            }
+            Claim::Durable { entry } => self.keeps_rules() && is_committed(entry),
             Claim::Deposed { old, node, term } => leads(node, term) && self.has_stepped_down(*old),
         }
     }

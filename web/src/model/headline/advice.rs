@@ -22,6 +22,8 @@ pub enum Advice {
     /// Like `Heal`, and it decides the fate of a stale leader's entry.
     HealEntry(EntryView),
     Restart,
+    /// Open the lesson that explains which writes survive.
+    Learn,
     Explore,
 }
 
@@ -41,6 +43,7 @@ impl Advice {
                 return t!("advice.heal_entry", entry = entry::label(write));
             }
             Advice::Restart => t!("advice.restart"),
+            Advice::Learn => t!("advice.learn"),
             Advice::Explore => t!("advice.explore"),
         };
         text.to_string()
@@ -56,6 +59,7 @@ impl Advice {
             Advice::Crash => Some(Suggestion::Crash),
             Advice::Partition => Some(Suggestion::Partition),
             Advice::Heal | Advice::HealEntry(_) => Some(Suggestion::Heal),
+            Advice::Learn => Some(Suggestion::Learn),
             Advice::WaitForLeader | Advice::Restart | Advice::Explore => None,
         }
     }
@@ -176,6 +180,8 @@ impl<'a> Situation<'a> {
         } else if latest.is_some_and(|op| op.mode.is_none()) {
             // The latest operation was a write, since only reads have a mode.
             Some(Advice::Read)
+        } else if self.recent.has_sent_read && self.conclusion(leader).is_some() {
+            Some(Advice::Learn)
         } else {
             restart.or(Some(Advice::Explore))
         }

@@ -214,6 +214,15 @@ pub enum Claim {
     NeverCommitted {
         entry: EntryView,
     },
+    /// The write `entry` is committed, and `lost` has been overwritten.
+    Survived {
+        entry: EntryView,
+        lost: EntryView,
+    },
+    /// The write is committed, and no rule is broken.
+    Durable {
+        entry: EntryView,
+    },
     Deposed {
         old: u64,
         node: u64,
@@ -240,6 +249,7 @@ impl Claim {
                 | NoneCommits { .. }
                 | WillOverwrite { .. }
                 | Replaced { .. }
+                | Survived { .. }
         );
         SentenceKind::of_variant(self).surprising_if(is_surprise)
     }
@@ -382,6 +392,14 @@ impl Claim {
                 t!("headline.overwritten", entry = label(entry), node)
             }
             Claim::NeverCommitted { entry } => t!("headline.never_committed", entry = label(entry)),
+            Claim::Survived { entry, lost } => {
+                t!(
+                    "headline.survived",
+                    entry = label(entry),
+                    lost = label(lost)
+                )
+            }
+            Claim::Durable { entry } => t!("headline.durable", entry = label(entry)),
             Claim::Deposed { old, node, term } => t!("headline.deposed", old, node, term),
         }
     }

@@ -4,6 +4,7 @@ use super::recent::Disruption;
 use super::situation::{Situation, about, ids};
 use super::{Claim, Description};
 use crate::model::entry;
+use crate::model::foresight::Foresight;
 use raftwerk_wire::view::{EntryView, NodeView};
 
 impl<'a> Situation<'a> {
@@ -132,6 +133,45 @@ impl<'a> Situation<'a> {
             Claim::Leads { node, term }
         };
         (title, details)
+    }
+
+    /// The end of the guided path: which write has survived the faults, and which has not. `None`
+    /// if there is something else to report.
+    pub(super) fn conclusion(self, leader: &'a NodeView) -> Option<Description> {
+        let (title, mut details) = self
+            .repairing(leader)
+            .unwrap_or_else(|| self.healthy(leader));
+        let Claim::Committed { entry, .. } = &title else {
+            return None;
+        };
+        let entry = entry.clone();
+        let lost = self.view.lost.as_ref();
+        // Lying disks lose committed writes, although no rule is broken.
+        if self.foresight < Foresight::Progress || lost.is_some_and(|lost| lost.committed) {
+            return None;
+        }
+        let durable = Claim::Durable {
+            entry: entry.clone(),
+        };
+        // A client with a session repeats its write.
+        let is_repeated = |lost: &EntryView| {
+            let mut pending = self.view.clients.iter().flat_map(|client| &client.current);
+            let mut written = self.writes(leader).map(entry::label);
+            pending.any(|op| op.label == entry::label(lost))
+                || written.any(|label| label == entry::label(lost))
+        };
+        let lost = lost.map(|lost| lost.entry.clone());
+        let Some(lost) = lost.filter(|lost| !is_repeated(lost)) else {
+            details.push(durable);
+            return Some((title, details));
+        };
+        let details = vec![
+            durable,
+            Claim::NeverCommitted {
+                entry: lost.clone(),
+            },
+        ];
+        Some((Claim::Survived { entry, lost }, details))
     }
 
     /// A leader's last pending write. Once its index is committed, it is either committed or doomed.

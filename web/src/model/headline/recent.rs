@@ -5,7 +5,7 @@ use crate::model::narration::Sources;
 use crate::model::nodes::is_cut;
 use raftwerk_core::trace::{ElectionReason, FollowerReason, Kind, Role};
 use raftwerk_core::{NodeId, Term};
-use raftwerk_sim::{Action, Observation, Observed, Obstacle, SplitVote};
+use raftwerk_sim::{Action, Observation, Observed, Obstacle, Op, SplitVote};
 use raftwerk_wire::view::{EventView, OperationView};
 use std::collections::BTreeSet;
 
@@ -32,6 +32,8 @@ pub(super) struct Recent {
     pub lost_request: Option<OperationView>,
     /// The node that last redirected a client, and the leader that it named.
     pub redirect: Option<(u64, u64)>,
+    /// Whether the user's last action was to send a read.
+    pub has_sent_read: bool,
 }
 
 impl Recent {
@@ -55,6 +57,16 @@ impl Recent {
                     Observed::Redirected { to, .. } => Some((seen.node, to)),
                     _ => None,
                 }),
+            has_sent_read: sources.actions.iter().any(|marker| {
+                let is_read = matches!(
+                    marker.action,
+                    Some(Action::Request {
+                        op: Op::Get { .. },
+                        ..
+                    })
+                );
+                is_read && marker.position == since
+            }),
             ..Recent::default()
         };
         let mut silent = None;

@@ -136,7 +136,7 @@ impl Visit {
         duration
     }
 
-    /// Presses each highlighted button `delay` milliseconds after it appears, up to Read.
+    /// Presses each highlighted button `delay` milliseconds after it appears, up to the last.
     fn follow_hints(&mut self, delay: u64) {
         loop {
             self.frame();
@@ -159,7 +159,8 @@ impl Visit {
                 Suggestion::Crash => format!("crash {leader}"),
                 Suggestion::Partition => format!("isolate {leader}"),
                 Suggestion::Heal => "heal".to_string(),
-                Suggestion::Read => return,
+                Suggestion::Read => format!("ask 1 at {leader}: get x"),
+                Suggestion::Learn => return,
             });
         }
     }
@@ -180,6 +181,7 @@ fn hints_lead_to_a_commit_a_failover_and_a_lost_write_at_reading_speed() {
             "wins term",
             "will be overwritten",
             "deletes x=2",
+            "x=1 survived, and x=2 did not",
         ] {
             let found = news.find(|((_, text), _)| text.contains(part));
             let is_readable = found.is_some_and(|((shown, _), (replaced, next))| {
