@@ -41,9 +41,11 @@ lock_expires() {
 work_in_raftwerk() {
   test "$(jq -c '[.written, .leases, .users]' restore.json)" = '[3,2,2]'
   test "$(in_raftwerk member list | wc -l)" = 3
-  # The check must fail for an application that was not stopped.
-  in_etcd put shop/late write
-  if compare "$(jq .revision restore.json)" "$(jq .new_revision restore.json)"; then false; fi
+  # The check must fail for an application that was not stopped. The put restores the key count.
+  for late in 'del shop/city' 'put shop/late write'; do
+    in_etcd $late
+    if compare "$(jq .revision restore.json)" "$(jq .new_revision restore.json)"; then false; fi
+  done
   # etcd exits with the status of the signal.
   for name in a b c; do stop_node $name.etcd || test $? = 143; done
   ETCDCTL_USER=ada:secret in_raftwerk put shop/city Bern
