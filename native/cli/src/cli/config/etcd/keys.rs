@@ -133,6 +133,7 @@ fn protects_more(name: &str, later: &str, first: &str) -> bool {
     let uses_tls = |urls: &str| urls.contains("https://");
     (name.starts_with("listen-") && uses_tls(later) && !uses_tls(first))
         || (name.ends_with("client-cert-auth") && boolean(later) == "true")
+        || (name == "tls-min-version" && later == "TLS1.3")
 }
 
 /// Why an unknown key must not be ignored, if so.
@@ -214,6 +215,8 @@ mod tests {
         assert_eq!(parsed("name: a\nname: b").0, "name=a");
         let urls = "listen-peer-urls: http://a:1\nlisten-peer-urls: https://a:1";
         assert_eq!(parsed(urls).0, "listen-peer-urls=https://a:1");
+        let versions = "tls-min-version: TLS1.2\ntls-min-version: TLS1.3";
+        assert_eq!(parsed(versions).0, "tls-min-version=TLS1.3");
         for (first, later) in [("false", "true"), ("true", "false")] {
             let (settings, warnings) = parsed(&format!(
                 "peer-transport-security: {{client-cert-auth: {first}, peer-client-cert-auth: {later}}}"
