@@ -13,6 +13,7 @@ use raftwerk_disk::snapshots::ChunkQueue;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_wire::frame::{Chunk, Frame};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
+use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -89,6 +90,17 @@ impl Group {
         // node.
         let newest = state.replica_id_by_node.entry(node).or_default();
         *newest = replica.max(*newest);
+    }
+
+    /// Records where the map places the replicas. Each message searches this table, so it forgets a
+    /// retired replica, but only once its node has left: a leader still has to notify the replica.
+    pub fn locate_all(&self, range: &KeyRange, has_left: impl Fn(NodeId) -> bool) {
+        for replica in &range.replicas {
+            self.locate(replica.id, replica.node);
+        }
+        lock(&self.state)
+            .replica_id_by_node
+            .retain(|node, replica| !(range.has_retired(*replica) && has_left(*node)));
     }
 
     fn report_peer(&self, node: NodeId, event: impl Fn(ReplicaId) -> PriorityEvent) {
@@ -226,5 +238,33 @@ impl Groups {
         } else if let Some(range) = self.ranges[group.index() - 1].get() {
             range.report_peer(node, event);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_wire::ranges::Replica;
+
+    /// Replica N runs on node N. Replica 1 stays, although its node is unknown here.
+    #[test]
+    fn retired_replicas_are_forgotten_with_their_nodes() {
+        let group = Group::default();
+        let replica = |id| Replica {
+            id: ReplicaId(id),
+            node: NodeId(id),
+            arriving: false,
+            leaving: false,
+        };
+        for newest in 2..=100 {
+            let range = KeyRange {
+                replicas: vec![replica(1), replica(newest)],
+                last_replica: ReplicaId(newest),
+                ..KeyRange::default()
+            };
+            group.locate_all(&range, |node| node.0 < newest - 1);
+        }
+        let nodes = Vec::from_iter(lock(&group.state).replica_id_by_node.keys().copied());
+        assert_eq!(nodes, [1, 99, 100].map(NodeId));
     }
 }

@@ -169,7 +169,10 @@ impl SnapshotTransfers {
             position: 0,
             task,
         };
-        lock(&self.transfers).insert((group, to), running);
+        let mut transfers = lock(&self.transfers);
+        // A leader may outlive any number of members.
+        transfers.retain(|_, earlier| !earlier.task.is_finished());
+        transfers.insert((group, to), running);
     }
 
     /// The group whose snapshot a node is receiving from this one, and how far the transfer is.

@@ -285,9 +285,7 @@ fn publish_settings(settings: &Arc<Settings>, local: &LocalSettings, peers: &Pee
     }
     for range in settings.ranges.groups() {
         let group = peers.groups.get(range.group);
-        for replica in &range.replicas {
-            group.locate(replica.id, replica.node);
-        }
+        group.locate_all(range, |node| peers.links.url(node).is_none());
     }
     local.publish(settings);
 }

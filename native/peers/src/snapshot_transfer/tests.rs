@@ -297,3 +297,22 @@ async fn diverged_replica_stops_sending_its_snapshot() {
             .is_none()
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn finished_transfers_are_forgotten_and_running_ones_stay() {
+    let harness = harness();
+    let transfers = &harness.peers.transfers;
+    let (meta, _, paths) = harness.write_snapshot(100);
+    harness.start_transfer(meta.clone(), paths.clone());
+    harness.next_chunk().await;
+    for member in 3..20 {
+        transfers.start(MAIN, ReplicaId(member), lane(), meta.clone(), paths.clone());
+        let key = (MAIN, NodeId(member));
+        lock(&transfers.transfers)[&key].task.abort();
+        while !lock(&transfers.transfers)[&key].task.is_finished() {
+            tokio::task::yield_now().await;
+        }
+    }
+    let remaining = Vec::from_iter(lock(&transfers.transfers).keys().map(|(_, to)| to.0));
+    assert_eq!(remaining, [2, 19]);
+}
