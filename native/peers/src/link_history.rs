@@ -89,6 +89,19 @@ mod tests {
     }
 
     #[test]
+    fn removed_peers_do_not_evict_a_permanent_one() {
+        let mut history = LinkHistory::default();
+        let now = Instant::now();
+        history.record(1, now, Some(true));
+        for peer in 2..3 * MAX_PEERS as u64 {
+            history.record(peer, now, Some(true));
+            history.record(peer, now, None);
+            assert!(history.0.len() <= MAX_PEERS);
+        }
+        assert_eq!(history.changes()[0].peer, 1);
+    }
+
+    #[test]
     fn peer_that_never_connects_is_down_after_the_grace_period() {
         let mut history = LinkHistory::default();
         let start = Instant::now();

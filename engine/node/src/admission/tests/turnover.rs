@@ -99,3 +99,23 @@ fn moves_of_many_members_leave_room_for_removals() {
     assert_eq!(observer.former.len(), 16);
     assert_eq!(observer.removed(1).count(), 1);
 }
+
+#[test]
+fn rejoining_node_keeps_the_addresses_of_its_latest_peers() {
+    let mut state = JoinState::default();
+    for visitor in 100..300 {
+        state = state.after_removal(7, Some(OURS.to_string()), vec![url(1), url(visitor)]);
+    }
+    assert_eq!(state.former_peers.len(), 64);
+    assert_eq!(state.former_peers[..2], [url(1), url(299)]);
+}
+
+#[test]
+fn recovery_keeps_the_members_addresses_before_those_of_removed_ones() {
+    let mut directory = started(&Locations::default(), 1, 1);
+    (100..200).for_each(|id| visit(&mut directory, id, 0));
+    let recovered = directory.after_recovery(&OURS.to_string(), vec![url(2), url(3)], 0);
+    let urls = recovered.predecessor.unwrap().urls;
+    assert_eq!(urls.len(), 16);
+    assert_eq!(urls[..3], [1, 2, 3].map(url));
+}

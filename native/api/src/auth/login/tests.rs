@@ -126,3 +126,14 @@ async fn passwords_are_not_hashed_on_low_priority_threads() {
     let low_priority_thread = raftwerk_net::background::run(thread_name).await.unwrap();
     assert_ne!(hashing_thread, low_priority_thread);
 }
+
+#[test]
+fn full_cache_drops_only_expired_credentials() {
+    let authenticator = Authenticator::new(None);
+    authenticator.cache_insert("old".to_string(), Caller::Anonymous);
+    let expired = (1..CACHE_CAPACITY).map(|key| (key.to_string(), (Caller::Anonymous, 0)));
+    authenticator.lock().extend(expired);
+    authenticator.cache_insert("new".to_string(), Caller::Anonymous);
+    let accepted = authenticator.lock();
+    assert!(accepted.len() == 2 && accepted.contains_key("old") && accepted.contains_key("new"));
+}
