@@ -232,7 +232,7 @@ impl Site {
                 self.hosts[host].replace_disk();
                 self.start_with(host, Command::Bootstrap);
             }
-            Operation::ExchangeAddresses(first, second) => self.rotate(&[first, second]),
+            Operation::ExchangeAddresses(first, second) => self.exchange_addresses(first, second),
             Operation::RotateAddresses => self.rotate(&Vec::from_iter(0..self.size)),
             Operation::MoveToNewAddress(host) => {
                 self.move_host(host);
@@ -310,6 +310,18 @@ impl Site {
         self.hosts[host].stop();
         self.hosts[host].url = self.new_url();
         self.start(host);
+    }
+
+    /// A node that has moved claims no address until it has met the member there again. So if no
+    /// other member runs, nobody guards the absent hosts' addresses, as the manual says.
+    fn exchange_addresses(&mut self, first: usize, second: usize) {
+        let others = (0..self.size).filter(|host| ![first, second].contains(host));
+        let others = others.map(|host| &self.hosts[host]);
+        let is_absent = |host: &Host| host.server().is_none() || host.cluster != self.cluster;
+        if others.clone().all(is_absent) {
+            self.released.extend(others.map(|host| host.url.clone()));
+        }
+        self.rotate(&[first, second]);
     }
 
     pub(super) fn rotate(&mut self, hosts: &[usize]) {
