@@ -12,6 +12,7 @@ mod members;
 mod paper;
 mod random;
 mod ranges;
+mod released_links;
 mod rules;
 mod sharded;
 mod snapshots;
