@@ -7,26 +7,31 @@
 //! 1. **Elections back off.** The first term without a leader has the configured timeout, and each
 //!    further term doubles it. Nodes count terms instead of their own attempts, so they back off
 //!    together. A pre-vote needs no disk, so it keeps the configured timeout. One that gets no
-//!    result undoes a doubling, because a missing majority is no sign of slowness.
+//!    result undoes a doubling, because a missing majority is no sign of slowness. A candidate
+//!    repeats its unanswered requests, so that a voter that returns need not wait for the next term.
 //! 2. **A leader resigns for a slow disk only if the others are faster.** The proof is a commit of
 //!    an entry that the leader has not stored yet. Without it, a successor would usually be no
-//!    better. But a leader that reaches too few voters gets no proof, so the longest election
-//!    timeout also ends its wait.
+//!    better. But a leader that reaches too few voters gets no proof, so it also resigns once
+//!    its disk has completed no write for eight election timeouts, or longer if it was slow before.
 //!
 //! For example, if every fsync takes 1.2 s, a vote takes 2.4 s: one fsync on the candidate, and then
 //! one on the voter. Terms with timeouts of 0.5 to 1 s and of 1 to 2 s fail, and the third (2 to 4 s)
 //! or fourth elects a leader. Its followers commit in 1.2 s, so it may wait 4.8 s for its own disk.
 //!
+//! A leadership transfer has only one term in which to elect its target. So the nodes allow for their
+//! latest fsync latency at once, instead of backing off.
+//!
 //! The host can also report two causes of silence that are not failures: a message that is still
 //! in transit, and a pause of its own process.
 //!
-//! All of this only postpones elections, which is always safe. Leases, promises not to vote and
-//! ReadIndex rounds do not depend on it.
+//! All of this only postpones elections, or repeats or drops a message, which is always safe. Leases,
+//! promises not to vote and ReadIndex rounds do not depend on it.
 
+use crate::message::{Body, Message};
 use crate::raft::Raft;
 use crate::state::State;
 use crate::time::{Span, Time};
-use crate::trace::{Cause, Timer};
+use crate::trace::{Cause, Timer, TransferReason};
 use crate::types::{Index, NodeId};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -37,6 +42,13 @@ const MAX_DOUBLINGS: u32 = 5;
 /// A leader resigns once its disk has taken this many times as long as the others did. Equal disks
 /// give a ratio of up to two, because a write may have to wait for the previous one.
 const SLOW_DISK_RATIO: u64 = 4;
+
+/// A disk counts as hung once it has completed no write for this many maximum election timeouts.
+const HUNG_DISK_TIMEOUTS: u64 = 8;
+
+/// A candidate repeats its unanswered requests at this interval, in maximum election timeouts. The
+/// first three terms of a back-off are shorter.
+const RESEND_TIMEOUTS: u64 = 4;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Adaptive {
@@ -49,6 +61,14 @@ pub(crate) struct Adaptive {
     /// On a leader, the entries that are not on its own disk yet, oldest first. There is at most one
     /// batch for each entry.
     unsynced: VecDeque<UnsyncedBatch>,
+    /// While there are unsynced entries, when the disk counts as hung unless it completes a write.
+    hung_at: Time,
+    /// How long the latest completed write took.
+    sync_latency: Span,
+    /// On a candidate, when it repeats its unanswered requests.
+    resend_at: Time,
+    /// The running election timer is extended by this much when it expires.
+    grace: Span,
 }
 
 /// Entries that a leader has appended at the same time.
@@ -56,7 +76,7 @@ pub(crate) struct Adaptive {
 struct UnsyncedBatch {
     last: Index,
     appended_at: Time,
-    /// The longest election timeout after the append, or sooner if the other voters commit it.
+    /// Never, until the other voters commit it.
     resign_at: Time,
 }
 
@@ -65,6 +85,7 @@ impl Hash for Adaptive {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         if self.enabled {
             (self.leaderless_terms, self.base_timeout, &self.unsynced).hash(hasher);
+            (self.hung_at, self.sync_latency, self.resend_at, self.grace).hash(hasher);
         }
     }
 }
@@ -86,6 +107,7 @@ impl Adaptive {
     pub fn on_timer_reset(&mut self, timeout: Span) {
         if self.enabled {
             self.base_timeout = timeout;
+            self.grace = Span(0);
         }
     }
 
@@ -97,12 +119,6 @@ impl Adaptive {
     pub fn on_leadership_lost(&mut self) {
         self.unsynced.clear();
     }
-
-    /// Forgets the batches that are on this node's disk.
-    pub fn on_persisted(&mut self, durable: Index) {
-        let synced = self.unsynced.partition_point(|batch| batch.last <= durable);
-        self.unsynced.drain(..synced);
-    }
 }
 
 impl Raft {
@@ -110,10 +126,16 @@ impl Raft {
     /// not persisted, so call this after every [`boot`](Raft::boot).
     ///
     /// - While there is no leader, each term after the first doubles the election timeout, up to 32
-    ///   times the configured one. Failed pre-votes do not. After a failed term, the lower ID wins
-    ///   a tie between two pre-votes.
+    ///   times the configured one. After a failed term, the lower ID wins a tie between two
+    ///   pre-votes. A pre-vote itself keeps the configured timeout, so round trips must fit into that.
+    /// - A candidate repeats RequestVote to a voter that has not replied, when that voter requests a
+    ///   pre-vote, and every four times `election_max`.
     /// - A leader whose write is older than `election_max` resigns only if the other voters have
-    ///   committed it at least four times as fast, or after 32 times `election_max`.
+    ///   committed it at least four times as fast, or if its disk completes no write for eight times
+    ///   `election_max`. That limit rises to four times the previous write's latency, and at most to
+    ///   32 times `election_max`.
+    /// - On slow disks, a leadership transfer may exceed `transfer_limit` while its target responds,
+    ///   by four times the leader's fsync latency, and at most eight times `election_max`.
     /// - A learner may become a voter after a slow catch-up round, if it has every committed entry.
     /// - [`peer_transmitting`](Raft::peer_transmitting) and [`resumed`](Raft::resumed) take effect.
     ///
@@ -169,6 +191,7 @@ impl Raft {
             for batch in &mut self.adaptive.unsynced {
                 batch.resign_at = batch.resign_at + pause;
             }
+            self.adaptive.hung_at = self.adaptive.hung_at + pause;
         } else {
             let delay = pause.min(self.now.since(self.election.set));
             self.election.set = self.election.set + delay;
@@ -209,6 +232,139 @@ impl Raft {
         }
     }
 
+    /// Starts a candidate's timer for repeating its requests.
+    pub(crate) fn schedule_resend(&mut self) {
+        if self.adaptive.enabled {
+            let interval = Span(RESEND_TIMEOUTS * self.config.timing.election_max.0);
+            self.adaptive.resend_at = self.now + interval;
+        }
+    }
+
+    pub(crate) fn resend_due(&self) -> Time {
+        match self.state {
+            State::Candidate { .. } if self.adaptive.enabled => self.adaptive.resend_at,
+            _ => Time::NEVER,
+        }
+    }
+
+    /// Reaches the voters that have returned while they back off too, and so send no pre-vote.
+    pub(crate) fn resend_votes_if_due(&mut self) {
+        if self.now >= self.resend_due() {
+            self.schedule_resend();
+            for voter in self.other_voters() {
+                self.resend_vote(voter);
+            }
+        }
+    }
+
+    /// Repeats RequestVote to a voter that has not replied within an election timeout. It may have
+    /// been away, and the next term may be 32 timeouts ahead.
+    pub(crate) fn resend_vote(&mut self, voter: NodeId) {
+        // With lease reads, a voter rejects requests for a while after it starts or votes.
+        let may_reconsider = |granted: &bool| !granted && self.config.switches.lease_reads;
+        // The candidate's own vote is counted once it is durable, and the requests are out.
+        if let State::Candidate {
+            votes,
+            transfer,
+            asked_at,
+        } = &self.state
+            && self.adaptive.enabled
+            && votes.contains_key(&self.id())
+            && votes.get(&voter).is_none_or(may_reconsider)
+            && self.now.since(*asked_at) >= self.config.timing.election_max
+            && self.members().is_voter(voter)
+        {
+            let transfer = *transfer;
+            let last = self.log.last();
+            self.send(voter, Body::Vote { last, transfer });
+        }
+    }
+
+    fn hung_disk_timeout(&self) -> Span {
+        Span(HUNG_DISK_TIMEOUTS * self.config.timing.election_max.0)
+    }
+
+    /// A disk that is known to be slow gets longer, because one write can take several fsyncs, as
+    /// when it starts a new file.
+    fn restart_hung_timer(&mut self) {
+        let fsyncs = Span(self.adaptive.sync_latency.0.saturating_mul(SLOW_DISK_RATIO));
+        let longest = self.adaptive.longest(self.config.timing.election_max);
+        self.adaptive.hung_at = self.now + fsyncs.clamp(self.hung_disk_timeout(), longest);
+    }
+
+    /// The extra time that a leadership transfer needs if all disks are as slow as this node's. It
+    /// is zero if the fsyncs fit into the election timeout.
+    pub(crate) fn transfer_allowance(&self) -> Span {
+        let fsyncs = Span(self.adaptive.sync_latency.0.saturating_mul(SLOW_DISK_RATIO));
+        if fsyncs <= self.config.timing.election_min {
+            return Span(0);
+        }
+        fsyncs.min(self.hung_disk_timeout())
+    }
+
+    /// Gives a leadership transfer's election time to finish. Call this after resetting the timer.
+    /// The target cannot know how slow the voters are, and its patience blocks nobody. A voter must
+    /// still notice quickly if the target fails.
+    pub(crate) fn allow_for_transfer(&mut self) {
+        self.adaptive.grace = match self.state {
+            State::Candidate { .. } if self.adaptive.enabled => self.hung_disk_timeout(),
+            _ => self.transfer_allowance(),
+        };
+    }
+
+    /// Extends the expired election timer if it has a grace period. Returns whether it is still due.
+    pub(crate) fn is_due_after_grace(&mut self) -> bool {
+        self.election.due = self.election.due + std::mem::take(&mut self.adaptive.grace);
+        self.now >= self.election.due
+    }
+
+    /// The deadline of a running transfer, with the allowance for slow disks. A silent target gets
+    /// none, and neither does a leader whose own disk has stalled.
+    pub(crate) fn extended_transfer_deadline(&self) -> Option<Time> {
+        let State::Leader(leading) = &self.state else {
+            return None;
+        };
+        let transfer = leading.transfer?;
+        let timing = self.config.timing;
+        let last_reply = leading.peers.get(&transfer.to)?.last_reply_at?;
+        let limit = transfer.deadline.set + timing.transfer_limit + self.transfer_allowance();
+        let is_eligible =
+            transfer.why != TransferReason::DiskStalled && self.transfer_allowance() > Span(0);
+        is_eligible.then(|| limit.min(last_reply + timing.election_min))
+    }
+
+    /// On slow disks, a transfer's target rejects heartbeats long before its term is durable and it
+    /// requests votes. A leader that stepped down then would let the other followers time out first.
+    /// So it takes such a rejection only as a sign of life. Returns whether it did.
+    pub(crate) fn absorb_target_rejection(&mut self, message: &Message) -> bool {
+        let is_slow = self.extended_transfer_deadline().is_some();
+        if let State::Leader(leading) = &mut self.state
+            && is_slow
+            && let Some(transfer) = leading.transfer
+            && transfer.sent_timeout_now
+            && message.from == transfer.to
+            && Some(message.term) == self.hard_state.term.next()
+            && let Some(target) = leading.peers.get_mut(&transfer.to)
+        {
+            target.last_reply_at = Some(self.now);
+            return true;
+        }
+        false
+    }
+
+    /// A write that was issued at `issued_at` has completed. Forgets the batches that are on disk.
+    #[inline]
+    pub(crate) fn track_synced(&mut self, issued_at: Option<Time>) {
+        if !self.adaptive.enabled {
+            return;
+        }
+        self.adaptive.sync_latency = self.now.since(issued_at.unwrap_or(self.now));
+        self.restart_hung_timer();
+        let unsynced = &mut self.adaptive.unsynced;
+        let synced = unsynced.partition_point(|batch| batch.last <= self.durability.index);
+        unsynced.drain(..synced);
+    }
+
     /// On a leader, notes when the newest entries were appended, which is when the followers are
     /// sent them.
     #[inline]
@@ -219,11 +375,13 @@ impl Raft {
         let last = self.log.last().index;
         let newest = self.adaptive.unsynced.back();
         if last > newest.map_or(self.durability.index, |batch| batch.last) {
-            let limit = self.adaptive.longest(self.config.timing.election_max);
+            if newest.is_none() {
+                self.restart_hung_timer();
+            }
             self.adaptive.unsynced.push_back(UnsyncedBatch {
                 last,
                 appended_at: self.now,
-                resign_at: self.now + limit,
+                resign_at: Time::NEVER,
             });
         }
     }
@@ -248,9 +406,17 @@ impl Raft {
         }
     }
 
-    /// From when this leader's disk counts as much slower than those of the other voters, unless it
-    /// has stored every entry.
+    /// From when this leader's disk counts as hung, or as much slower than those of the other voters,
+    /// unless it has stored every entry.
     pub(crate) fn outpaced_at(&self) -> Option<Time> {
-        Some(self.adaptive.unsynced.front()?.resign_at)
+        let oldest = self.adaptive.unsynced.front()?;
+        Some(oldest.resign_at.min(self.adaptive.hung_at))
+    }
+
+    /// Whether this leader's oldest unsynced entry is not committed either. A transfer would wait
+    /// for that commit in vain.
+    pub(crate) fn is_blocking_commits(&self) -> bool {
+        let oldest = self.adaptive.unsynced.front();
+        oldest.is_some_and(|oldest| oldest.resign_at == Time::NEVER)
     }
 }

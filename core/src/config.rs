@@ -48,7 +48,8 @@ pub struct Timing {
     /// Leases end earlier by this margin, which covers errors other than drift.
     #[cfg_attr(feature = "serde", serde(default = "lease_safety"))]
     pub lease_safety: Span,
-    /// A leadership transfer is aborted after this long (thesis 3.10).
+    /// A leadership transfer is aborted after this long (thesis 3.10). Adaptive timeouts extend it
+    /// on slow disks.
     pub transfer_limit: Span,
 }
 

@@ -130,6 +130,10 @@ impl Raft {
             asked_at: self.now,
         };
         self.reset_election_timer();
+        self.schedule_resend();
+        if reason == ElectionReason::TimeoutNow {
+            self.allow_for_transfer();
+        }
         self.trace(|_| Kind::StartedElection { reason, last });
         // RequestVote is sent only after the term, vote and log are durable. Otherwise the node
         // could crash, campaign again in the same term with a shorter log, and win with the replies
@@ -258,6 +262,8 @@ impl Raft {
     /// Replies to a pre-vote. It changes no persistent state, so it does not wait for the disk
     /// (thesis 9.6).
     pub(crate) fn on_pre_vote(&mut self, candidate: NodeId, proposed: Term, theirs: LogId) {
+        // The sender knows no leader. If this node campaigns, the sender may have missed its request.
+        self.resend_vote(candidate);
         let term = self.hard_state.term;
         let mine = self.log.last();
         // Find the first reason to reject the pre-vote: a live leader, a promise not to vote (for
@@ -353,6 +359,9 @@ impl Raft {
         self.held_vote = Some(candidate);
         self.reset_election_timer();
         self.promise_not_to_vote(Silence::Voted);
+        if transfer {
+            self.allow_for_transfer();
+        }
         self.trace(|_| Kind::GrantedVote {
             to: candidate,
             pre: false,
@@ -397,8 +406,8 @@ impl Raft {
             self.send(to, Body::VoteReply { granted: true });
         }
         // Figure 2, Candidates: send RequestVote to all other voters. This happens once the
-        // candidate's own vote is durable. That vote is then added to `votes`, so the requests are
-        // sent only once.
+        // candidate's own vote is durable. That vote is then added to `votes`, so this sends the
+        // requests only once.
         let own_id = self.id();
         if let State::Candidate {
             votes, transfer, ..

@@ -39,9 +39,10 @@ impl Raft {
                 // `advance_membership_change`, so only record the cause here.
                 self.cause = Cause::Timer(Timer::Member);
             }
-        } else if now >= self.election.due {
+        } else if now >= self.election.due && self.is_due_after_grace() {
             self.on_election_timeout();
         }
+        self.resend_votes_if_due();
         self.early_pre_vote_if_due();
         self.retry_reads_if_due();
         self.retry_quorum_reads_if_due();
@@ -118,12 +119,13 @@ impl Raft {
         let previous_commit = self.commit_index;
         self.begin_replication_input(now, Cause::Disk(seq));
         let previous_durable = self.durability.index;
+        let issued_at = self.durability.oldest_write_issued_at();
         if self.fenced.is_some() || !self.durability.persisted(seq) {
             return;
         }
         let durable = self.durability.index;
         self.trace(|_| Kind::Persisted { seq, durable });
-        self.adaptive.on_persisted(durable);
+        self.track_synced(issued_at);
         self.reply_if_installed(previous_durable);
         self.on_hard_state_durable();
         let is_leader = matches!(self.state, State::Leader(_));
@@ -242,7 +244,10 @@ impl Raft {
                     .min(disk_stall)
                     .min(membership_timeout)
             }
-            _ => self.election.due.min(self.failover.due()),
+            _ => {
+                let election = self.election.due.min(self.failover.due());
+                election.min(self.resend_due())
+            }
         };
         let reads = self.reads.retry_due().min(self.quorum_reads.due(self.now));
         role_deadline.min(reads).min(self.transfer_due())

@@ -152,6 +152,10 @@ impl Raft {
             {
                 return;
             }
+            // A transfer's target is still writing its new term to a slow disk.
+            Body::AppendReply { .. } if theirs > mine && self.absorb_target_rejection(&message) => {
+                return;
+            }
             _ => {}
         }
         // Figure 2, All Servers: if a message has a term above `currentTerm`, adopt it and

@@ -5,11 +5,11 @@
 //! TimeoutNow once. The target skips the pre-vote, and marks its RequestVote so that voters accept
 //! it despite the live leader.
 //!
-//! A transfer ends within `Timing::transfer_limit`. If it is aborted, its TimeoutNow may still be
-//! in the network, and the target must not obey it. The target detects a stale TimeoutNow in two
-//! ways. The message names the leader's last entry, and the leader appends more entries only after
-//! the transfer has ended. The message also names the replication session, and the leader starts a
-//! new session when it aborts.
+//! A transfer ends within `Timing::transfer_limit`, to which `adaptive` adds time for slow disks.
+//! If it is aborted, its TimeoutNow may still be in the network, and the target must not obey it.
+//! The target detects a stale TimeoutNow in two ways. The message names the leader's last entry, and
+//! the leader appends more entries only after the transfer has ended. The message also names the
+//! replication session, and the leader starts a new session when it aborts.
 
 use crate::io::{Abort, Outcome, Refusal};
 use crate::message::Body;
@@ -197,6 +197,14 @@ impl Raft {
         if self.now < deadline.due {
             return;
         }
+        if let Some(due) = self.extended_transfer_deadline()
+            && self.now < due
+            && let State::Leader(leading) = &mut self.state
+            && let Some(transfer) = &mut leading.transfer
+        {
+            transfer.deadline.due = due;
+            return;
+        }
         self.cause = Cause::Timer(Timer::Transfer);
         self.abort_transfer(Abort::TimeLimit);
         match why {
@@ -243,11 +251,10 @@ impl Raft {
         if !transfer.sent_timeout_now {
             return self.end_transfer(transfer, Abort::LeadershipLost);
         }
-        self.awaited_successor = transfer.ticket.map(|ticket| AwaitedSuccessor {
-            ticket,
-            to,
-            due: deadline.due,
-        });
+        let due = deadline.due.max(self.now + self.transfer_allowance());
+        self.awaited_successor = transfer
+            .ticket
+            .map(|ticket| AwaitedSuccessor { ticket, to, due });
     }
 
     /// Settles a transfer once the new leader is known, or the time limit has passed.
@@ -311,6 +318,7 @@ impl Raft {
             return;
         }
         match self.best_successor() {
+            Some(_) if self.is_blocking_commits() => self.step_down_stalled(),
             Some(to) => self.start_transfer(None, to, TransferReason::DiskStalled),
             None => self.step_down_stalled(),
         }

@@ -203,8 +203,144 @@ fn d8_hung_leader_that_reaches_a_bare_majority_is_replaced() {
     let mut disks = TimedDisks::new(led_by_s1(), [HUNG, FAST, FAST]);
     disks.cluster.partition(&[S1], &[S3]);
     disks.cluster.propose(S1, Ticket(1), "x").unwrap();
-    let took = disks.run_until(Span::millis(11_000), |cluster| cluster.leaders() == [S2]);
-    assert!(took >= Some(Span::millis(32 * 300)), "{took:?}");
+    let took = disks.run_until(Span::millis(2_800), |cluster| cluster.leaders() == [S2]);
+    assert!(took >= Some(Span::millis(8 * 300)), "{took:?}");
+}
+
+/// The last write waits far longer than eight timeouts, but the disk keeps completing others.
+#[test]
+fn slow_leader_that_reaches_a_bare_majority_stays() {
+    let mut disks = TimedDisks::new(led_by_s1(), [Span::millis(2_000), FAST, FAST]);
+    disks.cluster.partition(&[S1], &[S3]);
+    for number in 1..=3 {
+        disks.cluster.propose(S1, Ticket(number), "x").unwrap();
+        disks.run_for(Span::millis(50));
+    }
+    disks.run_for(Span::millis(7_000));
+    assert_eq!(disks.cluster.applied_commands(S1).len(), 3);
+    assert_eq!(disks.cluster.elections_won(), 1);
+}
+
+/// A write that starts a new log file takes three fsyncs.
+#[test]
+fn slow_leader_stays_through_a_write_of_several_fsyncs() {
+    let mut disks = after_a_write([Span::millis(900); 3]);
+    disks.latency = [Span::millis(3 * 900); 3];
+    disks.cluster.propose(S1, Ticket(2), "y").unwrap();
+    disks.run_for(Span::millis(3_000));
+    assert_eq!(disks.cluster.applied_commands(S1).len(), 2);
+    assert_eq!(disks.cluster.elections_won(), 1);
+}
+
+/// S3 misses an entry, and S1's disk hangs. S1 grants S2's pre-votes but never votes, so S2 backs off.
+/// Returns at the start of S2's longest term.
+fn backed_off_without_s3(configure: fn(&mut Config)) -> TimedDisks {
+    let mut cluster = adaptive(Cluster::with(3, configure));
+    // With lease reads, a node that has just started does not vote.
+    cluster.now = cluster.now + Span::millis(150);
+    cluster.elect(S1);
+    let mut disks = TimedDisks::new(cluster, [HUNG, FAST, FAST]);
+    disks.cluster.partition(&[S1, S2], &[S3]);
+    disks.cluster.propose(S1, Ticket(1), "x").unwrap();
+    let has_backed_off = |cluster: &Cluster| cluster.view(S2).term() == Term(7);
+    disks
+        .run_until(Span::millis(20_000), has_backed_off)
+        .unwrap();
+    disks.run_for(Span::millis(20));
+    assert!(timeout(&disks.cluster, S2) >= Span::millis(32 * 150));
+    disks
+}
+
+#[test]
+fn voter_that_returns_during_the_back_off_is_asked_again() {
+    let mut disks = backed_off_without_s3(|_| {});
+    disks.cluster.blocked_links.clear();
+    assert!(disks.elect(Span::millis(2 * 300)).is_some());
+    assert_eq!(disks.cluster.view(S2).role(), Role::Leader);
+}
+
+#[test]
+fn voter_that_backs_off_too_is_asked_again() {
+    let mut disks = backed_off_without_s3(|_| {});
+    disks.cluster.restart(S3);
+    for term in 2..=6 {
+        disks.cluster.announce_term(S1, S3, Term(term));
+    }
+    disks.cluster.blocked_links.clear();
+    assert!(timeout(&disks.cluster, S3) >= Span::millis(16 * 150));
+    assert!(disks.elect(Span::millis(4 * 300 + 50)).is_some());
+}
+
+#[test]
+fn voter_that_rejects_only_for_a_lease_is_asked_again() {
+    let mut disks = backed_off_without_s3(|config| config.switches.lease_reads = true);
+    // S3 starts just before S2 repeats its request, and knows the term already.
+    disks.run_for(Span::millis(4 * 300 - 100));
+    disks.cluster.restart(S3);
+    disks.cluster.announce_term(S1, S3, Term(7));
+    disks.cluster.blocked_links.clear();
+    disks.run_for(Span::millis(100));
+    let votes = disks.cluster.view(S2).votes();
+    assert!(votes.contains(&(NodeId(S3), false)), "{votes:?}");
+    assert!(disks.elect(Span::millis(2 * 300)).is_some());
+}
+
+/// S1 leads, and has seen how slow its disk is.
+fn after_a_write(latency: [Span; 3]) -> TimedDisks {
+    let mut disks = TimedDisks::new(led_by_s1(), latency);
+    disks.cluster.propose(S1, Ticket(1), "x").unwrap();
+    disks.run_for(Span(latency[0].0 + 50_000));
+    disks
+}
+
+/// Transfers leadership to S3. Returns the outcome, and how long it took.
+fn transfer_to_s3(disks: &mut TimedDisks) -> (Outcome, Span) {
+    let transfer = Input::Transfer(Ticket(9), Some(NodeId(S3)));
+    disks.cluster.feed(S1, [transfer]);
+    let outcome = |cluster: &Cluster| {
+        let mut outcomes = cluster.outcomes(S1).into_iter();
+        outcomes.find_map(|(ticket, outcome)| (ticket == 9).then_some(outcome))
+    };
+    let took = disks.run_until(Span::millis(10_000), |cluster| outcome(cluster).is_some());
+    (outcome(&disks.cluster).unwrap(), took.unwrap())
+}
+
+#[test]
+fn t3_10_transfer_on_slow_disks_elects_its_target_in_one_term() {
+    for slow in [50, 100, 180, 400, 900].map(Span::millis) {
+        for latency in [[slow; 3], [slow, slow, FAST], [slow, FAST, slow]] {
+            for has_pending_write in [false, true] {
+                let mut disks = after_a_write(latency);
+                if has_pending_write {
+                    disks.cluster.propose(S1, Ticket(2), "y").unwrap();
+                }
+                let (outcome, _) = transfer_to_s3(&mut disks);
+                assert_eq!(outcome, Outcome::HandedOver(NodeId(S3)), "{latency:?}");
+                disks.run_for(Span::millis(3_000));
+                assert_eq!(disks.cluster.view(S1).term(), Term(2), "{latency:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn t3_10_transfer_to_a_silent_node_gets_no_extra_time() {
+    let mut disks = after_a_write([Span::millis(400); 3]);
+    disks.cluster.partition(&[S1, S2], &[S3]);
+    let limit = config(S1).timing.transfer_limit;
+    let timed_out = Outcome::Aborted(Abort::TimeLimit);
+    assert_eq!(transfer_to_s3(&mut disks), (timed_out, limit));
+    assert_eq!(disks.cluster.leaders(), [S1]);
+}
+
+#[test]
+fn t3_10_transfer_to_a_hung_disk_gets_only_the_leaders_allowance() {
+    for (latency, allowance) in [(FAST, 0), (Span::millis(100), 4 * 105)] {
+        let mut disks = after_a_write([latency, latency, HUNG]);
+        let (outcome, took) = transfer_to_s3(&mut disks);
+        assert_eq!(outcome, Outcome::Aborted(Abort::TimeLimit));
+        assert!(took <= Span::millis(300 + allowance), "{took:?}");
+    }
 }
 
 /// Delivers no message for a second, in which `hint` is called every 50 ms.

@@ -199,12 +199,16 @@ impl Cluster {
     /// Crashes and restarts a node. Pending writes are lost, and messages in flight are not.
     pub fn restart(&mut self, id: u64) {
         let node = self.nodes.remove(&id).expect("known node");
+        let is_adaptive = node.raft.view().has_adaptive_timeouts();
         let mut config = node.raft.view().config().clone();
         config.seed += 1;
         if self.is_recording {
             self.past_recordings.push(node.recording);
         }
         self.boot(config, node.disk, node.files);
+        if is_adaptive {
+            self.feed(id, [Input::AdaptTimeouts]);
+        }
     }
 
     pub fn node(&self, id: u64) -> &Node {

@@ -12,12 +12,23 @@ use std::collections::VecDeque;
 const MAX_DOUBLINGS: u32 = 5;
 /// A leader may wait this many times as long for its disk as the other voters took to commit.
 const SLOW_DISK_RATIO: u64 = 4;
+/// In maximum election timeouts: how long a leader may wait for a disk that completes no write, and
+/// how much a leadership transfer may add to an election timer.
+const HUNG_DISK_TIMEOUTS: u64 = 8;
 
 /// The checker's state for one running node.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AdaptiveState {
     /// The terms that the node has entered since it started, led or heard from a leader.
     leaderless_terms: u32,
+    /// Whether it has taken part in a leadership transfer since then.
+    is_in_transfer: bool,
+    /// Since when its disk has had an append to store, and has completed no write.
+    waiting_since: Time,
+    /// When the write that has just completed was issued.
+    completed_write: Option<Time>,
+    /// How long the latest completed write took.
+    sync_latency: Span,
     /// On a leader, its appends that are not on its own disk yet, oldest first.
     unsynced: VecDeque<Append>,
 }
@@ -27,7 +38,7 @@ struct Append {
     last: Index,
     at: Time,
     is_committed: bool,
-    /// When the leader must give up waiting for its disk.
+    /// When the other voters have proved much faster.
     deadline: Time,
 }
 
@@ -37,8 +48,8 @@ pub(crate) fn longest_timeout(timing: &Timing) -> Span {
 }
 
 impl Checks {
-    /// The election timeout may double only with each leaderless term after the first. Call this
-    /// after every input.
+    /// The election timeout may double only with each leaderless term after the first, and a
+    /// leadership transfer may extend it. Call this after every input.
     pub(super) fn check_back_off(&mut self, raft: &Raft, has_entered_term: bool) {
         let view = raft.view();
         if !view.has_adaptive_timeouts() {
@@ -48,12 +59,15 @@ impl Checks {
         let Some(timer) = view.election() else {
             return self.end_back_off(id);
         };
+        let is_transfer = self.is_transferring();
         let state = self.adaptive_states.entry(id).or_default();
+        state.is_in_transfer |= is_transfer;
         state.leaderless_terms += u32::from(has_entered_term);
         let terms = state.leaderless_terms;
         let doublings = terms.saturating_sub(1).min(MAX_DOUBLINGS);
         let timeout = timer.due.since(timer.set).0;
-        if timeout > view.config().timing.election_max.0 << doublings {
+        let timeouts = (1 << doublings) + u64::from(state.is_in_transfer) * HUNG_DISK_TIMEOUTS;
+        if timeout > timeouts * view.config().timing.election_max.0 {
             let detail =
                 format!("{id} has a timeout of {timeout} us after {terms} terms without a leader");
             self.fail(Check::ElectionTimer, detail);
@@ -64,6 +78,13 @@ impl Checks {
     pub(super) fn end_back_off(&mut self, node: NodeId) {
         if let Some(state) = self.adaptive_states.get_mut(&node) {
             state.leaderless_terms = 0;
+            state.is_in_transfer = false;
+        }
+    }
+
+    pub(super) fn on_write_completed(&mut self, node: u64, issued_at: Time) {
+        if let Some(state) = self.adaptive_states.get_mut(&NodeId(node)) {
+            state.completed_write = Some(issued_at);
         }
     }
 
@@ -74,7 +95,14 @@ impl Checks {
         if !view.has_adaptive_timeouts() {
             return;
         }
-        let unsynced = &mut self.adaptive_states.entry(view.id()).or_default().unsynced;
+        let state = self.adaptive_states.entry(view.id()).or_default();
+        if let Some(issued_at) = state.completed_write.take() {
+            state.sync_latency = now.since(issued_at);
+            state.waiting_since = now;
+        } else if state.unsynced.is_empty() {
+            state.waiting_since = now;
+        }
+        let unsynced = &mut state.unsynced;
         if view.role() != Role::Leader {
             return unsynced.clear();
         }
@@ -85,7 +113,7 @@ impl Checks {
                 last,
                 at: now,
                 is_committed: false,
-                deadline: now + longest_timeout(&timing),
+                deadline: Time::NEVER,
             });
         }
         unsynced.retain(|append| append.last > view.durable());
@@ -106,14 +134,23 @@ impl Checks {
     }
 
     /// Whether a leader has waited too long for its oldest append.
-    pub(super) fn is_outpaced(&self, leader: NodeId, now: Time) -> bool {
-        let state = self.adaptive_states.get(&leader);
-        let oldest = state.and_then(|state| state.unsynced.front());
-        oldest.is_some_and(|oldest| now >= oldest.deadline)
+    pub(super) fn is_outpaced(&self, leader: NodeId, now: Time, election_max: Span) -> bool {
+        let Some(state) = self.adaptive_states.get(&leader) else {
+            return false;
+        };
+        let limit = (SLOW_DISK_RATIO * state.sync_latency.0).clamp(
+            HUNG_DISK_TIMEOUTS * election_max.0,
+            election_max.0 << MAX_DOUBLINGS,
+        );
+        let hung_at = state.waiting_since + Span(limit);
+        let oldest = state.unsynced.front();
+        oldest.is_some_and(|oldest| now >= oldest.deadline.min(hung_at))
     }
 
     pub(super) fn postpone_resignation(&mut self, node: NodeId, pause: Span) {
-        for append in &mut self.adaptive_states.entry(node).or_default().unsynced {
+        let state = self.adaptive_states.entry(node).or_default();
+        state.waiting_since = state.waiting_since + pause;
+        for append in &mut state.unsynced {
             append.deadline = append.deadline + pause;
         }
     }

@@ -33,6 +33,10 @@ impl Checks {
         self.quiet_period.is_transfer_in_progress = is_transfer_in_progress;
     }
 
+    pub(super) fn is_transferring(&self) -> bool {
+        self.quiet_period.is_transfer_in_progress
+    }
+
     /// Starts a *quiet period* at local time `now`, because the node heard its leader, voted or
     /// booted. A leader's lease relies on the node neither voting nor campaigning during it.
     pub(super) fn start_quiet_period(&mut self, raft: &Raft, now: Time) {

@@ -92,7 +92,13 @@ impl Checks {
         self.set_transferring(false);
         let view = raft.view();
         let is_current_term = arrival.term == view.term().0;
-        if is_current_term {
+        // On slow disks, a leader stays while its transfer's target writes the next term.
+        let is_from_target = view.has_adaptive_timeouts()
+            && arrival.term == view.term().0 + 1
+            && view
+                .transfer()
+                .is_some_and(|transfer| transfer.to == arrival.from);
+        if is_current_term || is_from_target {
             self.on_peer_contact(view.id(), arrival.from, now);
         }
         if let Some(rejection) = arrival.rejection {
@@ -202,6 +208,11 @@ impl Checks {
 
     /// A node learns that all its writes up to `seq` are durable.
     pub fn on_persisted(&mut self, node: u64, seq: WriteSeq) {
+        if let Some(&(oldest, issued_at)) = self.pending_writes(node).front()
+            && oldest <= seq
+        {
+            self.on_write_completed(node, issued_at);
+        }
         let pending_writes = self.pending_writes(node);
         while pending_writes
             .front()
@@ -233,7 +244,7 @@ impl Checks {
         let Some(since) = oldest.filter(|since| now.since(*since) >= limit) else {
             return;
         };
-        if view.has_adaptive_timeouts() && !self.is_outpaced(view.id(), now) {
+        if view.has_adaptive_timeouts() && !self.is_outpaced(view.id(), now, limit) {
             return;
         }
         let members = view.membership().map(|membership| &membership.members);
