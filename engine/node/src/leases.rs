@@ -7,7 +7,7 @@
 //! restart the TTL of those leases and keep the deadlines of all others. An abandoned lease
 //! therefore restarts at most once.
 //!
-//! Time without a leader, or with a stopped one, does not count, because clients cannot renew.
+//! Time without a leader, or with one that is stopped for long, does not count, because clients cannot renew.
 //!
 //! A member that starts or loads a snapshot assumes that all leases were renewed. So that a rolling
 //! restart does not keep leases alive, the leader logs the remaining TTLs before a leadership
@@ -30,6 +30,12 @@ const MAX_EXPIRIES_PER_ENTRY: usize = 256;
 
 /// Bounds the size of a checkpoint.
 const MAX_LEASES_PER_CHECKPOINT: usize = 4_096;
+
+/// A stop of the leader that lasts this long, the shortest TTL, does not count toward TTLs at all.
+const LONG_PAUSE: Span = Span::millis(1_000);
+
+/// This much of a shorter stop counts. A client that renews at half its TTL outlasts it.
+const TOLERABLE_PAUSE: Span = Span::millis(500);
 
 /// The expiry deadline of each lease.
 #[derive(Clone, Debug, Default)]
@@ -147,11 +153,16 @@ impl LeaseDeadlines {
         self.rebuild_expiry_queue();
     }
 
-    /// This process has not run for `pause`. Clients could not renew at a stopped leader, so the
-    /// pause does not count toward TTLs. A follower's pause is a gap in leader contact.
+    /// This process has not run for `pause`. Clients could not renew at a stopped leader, so a
+    /// long pause does not count toward TTLs. They can renew between short ones, which would otherwise
+    /// multiply every TTL on a throttled host. A follower's pause is a gap in leader contact.
     pub fn on_resumed(&mut self, now: Time, pause: Span) {
         if self.is_leader() {
-            self.clock.paused_micros += pause.0;
+            self.clock.paused_micros += if pause < LONG_PAUSE {
+                pause.0.saturating_sub(TOLERABLE_PAUSE.0)
+            } else {
+                pause.0
+            };
             // If the pause has cost the leadership, `tick` must not count it again.
             self.clock.last_contact = Some(now);
         }

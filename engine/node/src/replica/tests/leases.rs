@@ -145,6 +145,21 @@ fn pause_of_the_leader_does_not_count_against_a_ttl() {
     assert_eq!(harness.replica.store().lease(7), None);
 }
 
+#[test]
+fn short_stops_of_the_leader_hardly_stretch_a_ttl() {
+    for (pause, lifetime) in [(250, 10_200), (450, 10_000), (700, 14_250)] {
+        let mut harness = Harness::with_lease();
+        let granted_at = harness.now;
+        while harness.replica.store().lease(7).is_some() {
+            harness.now = harness.now + Span::millis(pause + 50);
+            let resumed = ReplicaInput::Resumed(Span::millis(pause));
+            harness.replica.input(harness.now, resumed);
+            harness.run();
+        }
+        assert_eq!(harness.now.since(granted_at), Span::millis(lifetime));
+    }
+}
+
 /// The renewal arrives in time, but is confirmed only after the deadline.
 #[test]
 fn lease_does_not_expire_while_its_renewal_awaits_confirmation() {
