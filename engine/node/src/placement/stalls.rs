@@ -2,7 +2,7 @@
 //! disk failure. Only the leader of `main` can tell.
 
 use super::{MemberState, Placement};
-use raftwerk_core::{Index, Time};
+use raftwerk_core::{Index, Span, Time};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{Action, Decision, Health};
@@ -20,8 +20,18 @@ pub(super) struct Stall {
 }
 
 impl Placement {
+    /// A longer gap between two rounds means that this node was paused. The members could not reach
+    /// it meanwhile, so such a gap counts neither as a stall nor as an absence.
+    pub(super) fn max_gap(&self) -> Span {
+        match self.options.timing.stalled_after {
+            Some(stalled_after) if self.is_active() => Span(2 * stalled_after.0),
+            _ => Span(u64::MAX),
+        }
+    }
+
     /// Records since when each lagging member has made no progress.
     pub(super) fn track_stalls(&mut self, now: Time, members: &[MemberState]) {
+        let max_gap = self.max_gap();
         let stalls = members.iter().filter_map(|member| {
             let index = member.lags_at.filter(|_| member.is_reachable)?;
             let known = self.stalls.remove(&member.id);
@@ -33,8 +43,9 @@ impl Placement {
                 observed_at: now,
             });
             // The wait for this leader neither counts against the member nor clears its record.
-            if member.awaits_snapshot {
-                stall.since = stall.since + now.since(stall.observed_at);
+            let gap = now.since(stall.observed_at);
+            if member.awaits_snapshot || gap > max_gap {
+                stall.since = stall.since + gap;
             }
             stall.observed_at = now;
             if let Some((group, position)) = member.transfer_position

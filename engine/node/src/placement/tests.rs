@@ -257,9 +257,9 @@ fn keeps_size_lets_a_dead_voter_stay() {
         harness.placement.options.min_nodes = Some(1);
         harness.placement.options.keeps_size = keeps_size;
         harness.unreachable = Some(NodeId(3));
-        for _ in 0..5 {
+        for _ in 0..50 {
             harness.round();
-            harness.now = harness.now + Span::millis(10_000);
+            harness.now = harness.now + Span::millis(1_000);
         }
         let shrinks = |output| matches!(output, PlacementOutput::Task(_, Task::ChangeMembers(_)));
         assert_eq!(harness.outputs.into_iter().any(shrinks), !keeps_size);
@@ -325,6 +325,24 @@ fn stall_pauses_while_the_leader_writes_a_snapshot() {
         harness.awaits_snapshot = awaits_snapshot;
         harness.run_seconds(seconds);
         assert_eq!(harness.voters(), voters);
+    }
+}
+
+#[test]
+fn own_pause_neither_counts_against_a_member_nor_clears_its_record() {
+    let faults: [fn(&mut Harness); 2] = [
+        |harness| harness.lagging = Some((NodeId(2), Index(7))),
+        |harness| harness.unreachable = Some(NodeId(2)),
+    ];
+    for fault in faults {
+        let mut harness = Harness::self_healing(4);
+        fault(&mut harness);
+        harness.run_seconds(6);
+        harness.now = harness.now + Span::millis(60_000);
+        harness.run_seconds(3);
+        assert_eq!(harness.voters(), [1, 2, 3]);
+        harness.run_seconds(7);
+        assert_eq!(harness.voters(), [1, 3, 4]);
     }
 }
 

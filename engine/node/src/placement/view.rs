@@ -81,6 +81,7 @@ impl Placement {
             let MemberState { id, voter, .. } = *member;
             let known = before.iter().find(|(node, _)| *node == id);
             let mut tracker = known.map_or(new_tracker, |(_, tracker)| *tracker);
+            tracker.skip_gap(now, self.max_gap());
             let mut health = tracker
                 .observe(now, member.is_reachable)
                 .max(self.health_by_progress(now, member));

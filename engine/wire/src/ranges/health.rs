@@ -35,6 +35,7 @@ pub struct HealthTracker {
     dead_after: Span,
     is_reachable: Option<bool>,
     since: Time,
+    observed_at: Time,
 }
 
 impl HealthTracker {
@@ -46,11 +47,22 @@ impl HealthTracker {
             dead_after,
             is_reachable: None,
             since: Time(0),
+            observed_at: Time(0),
+        }
+    }
+
+    /// Leaves out the time since the last observation, if that exceeds `max_gap`.
+    pub fn skip_gap(&mut self, now: Time, max_gap: Span) {
+        let gap = now.since(self.observed_at);
+        if gap > max_gap {
+            self.since = self.since + gap;
+            self.observed_at = now;
         }
     }
 
     /// Records whether the node is reachable now, and returns its health.
     pub fn observe(&mut self, now: Time, is_reachable: bool) -> Health {
+        self.observed_at = now;
         if self.is_reachable.replace(is_reachable) != Some(is_reachable) {
             self.since = now;
         }
