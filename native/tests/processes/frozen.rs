@@ -165,3 +165,13 @@ async fn wait_for_convergence(cluster: &Cluster) -> ListPage {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
+
+#[tokio::test]
+async fn leader_without_a_majority_logs_why_it_resigns() {
+    let cluster = Cluster::start(3, &["--disk-reserve", "0"]);
+    let leader = cluster.leader().await;
+    for id in cluster.ids().into_iter().filter(|id| *id != leader) {
+        cluster.signal(id, Signal::STOP);
+    }
+    cluster.expect_log(leader, "resigned as leader: no majority has responded");
+}

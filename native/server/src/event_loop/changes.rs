@@ -5,6 +5,7 @@ use crate::report::LOST_ENTRIES_MESSAGE;
 use raftwerk_channels::error::NodeError;
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 
+use raftwerk_core::trace::{FollowerReason, Kind, TransferReason};
 use raftwerk_core::{EntryBody, Fence, LogId, Members, Membership, Output, Term, Time};
 
 use raftwerk_node::{Halt, ReplicaInput};
@@ -144,6 +145,37 @@ impl Iteration<'_> {
                 groups.node_of(group, id)
             ),
             None => info!("no known leader in term {term}"),
+        }
+    }
+
+    /// Logs the cause if this trace event is a leader's resignation.
+    pub(super) fn log_resignation(&self, event: &Kind) {
+        match *event {
+            Kind::TransferStarted {
+                to,
+                why: TransferReason::DiskStalled,
+                ..
+            } => {
+                let timing = self.node[self.group].raft().view().config().timing;
+                warn!(
+                    "resigning as leader in favor of node {}: a disk write has been waiting for its \
+                     fsync for over {} ms",
+                    self.peers.groups.node_of(self.group, to),
+                    timing.election_max.0 / 1_000
+                );
+            }
+            Kind::BecameFollower {
+                reason: FollowerReason::DiskStalled { waited },
+                ..
+            } => warn!(
+                "resigned as leader: a disk write has been waiting for its fsync for {} ms",
+                waited.0 / 1_000
+            ),
+            Kind::BecameFollower {
+                reason: FollowerReason::QuorumSilent { .. },
+                ..
+            } => warn!("resigned as leader: no majority has responded within an election timeout"),
+            _ => {}
         }
     }
 

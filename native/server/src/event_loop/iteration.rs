@@ -222,6 +222,7 @@ impl Iteration<'_> {
 
     fn publish_events(&mut self) {
         while let Some(event) = self.node.poll_event(self.group) {
+            self.log_resignation(&event.kind);
             self.driver.publisher.publish(event);
         }
     }
