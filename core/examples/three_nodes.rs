@@ -57,8 +57,11 @@ impl Node {
         // delayed response from before a restart could match a new request and cause a stale read.
         let seed = RandomState::new().hash_one(id);
         let config = Config::server(id, ClusterId(1), seed);
+        let mut raft = Raft::boot(config, disk.clone(), now).expect("the disk is intact");
+        // Keeps a leader on slow disks. The setting is not persisted.
+        raft.set_adaptive_timeouts(true);
         Node {
-            raft: Raft::boot(config, disk.clone(), now).expect("the disk is intact"),
+            raft,
             disk,
             account: Account::default(),
             outcomes: BTreeMap::new(),

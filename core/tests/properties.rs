@@ -9,7 +9,7 @@ mod snapshots;
 mod world;
 
 use crate::kit::*;
-use actions::{Action, Setup, action, setup};
+use actions::{Action, Setup, action, setup, with_any_timeouts};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
@@ -27,7 +27,10 @@ fn schedule() -> impl Strategy<Value = Vec<Action>> {
 }
 
 fn any_run() -> impl Strategy<Value = (Setup, Vec<Action>)> {
-    prop_oneof![(setup(), schedule()), (churn::setup(), churn::schedule())]
+    with_any_timeouts(prop_oneof![
+        (setup(), schedule()),
+        (churn::setup(), churn::schedule())
+    ])
 }
 
 /// Runs a schedule, and calls `after` after each action.
@@ -84,7 +87,7 @@ proptest! {
     /// faults end, every ticket is settled exactly once.
     #[test]
     fn schedules_are_safe_and_settle_every_ticket(
-        setup in setup(), actions in schedule()
+        (setup, actions) in with_any_timeouts((setup(), schedule()))
     ) {
         let mut world = run(setup, &actions, NOT_RECORDED, |_| {});
         world.heal();
@@ -92,7 +95,9 @@ proptest! {
     }
 
     #[test]
-    fn replay_is_deterministic_with_or_without_tracing(setup in setup(), actions in schedule()) {
+    fn replay_is_deterministic_with_or_without_tracing(
+        (setup, actions) in with_any_timeouts((setup(), schedule()))
+    ) {
         let mut world = run(setup, &actions, RECORDED, |_| {});
         world.heal();
         let nodes = world.cluster.nodes.values();

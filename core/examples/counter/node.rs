@@ -54,8 +54,11 @@ pub fn serve(dir: &Path, id: NodeId) -> Result<()> {
 
     let storage = Storage::open(dir, id)?;
     let (network, inbox) = Network::listen(dir, id)?;
+    let mut raft = Raft::boot(config, storage.durable().clone(), now())?;
+    // Keeps a leader on slow disks. The setting is not persisted.
+    raft.set_adaptive_timeouts(true);
     let mut node = Node {
-        raft: Raft::boot(config, storage.durable().clone(), now())?,
+        raft,
         counter: storage.snapshot().clone(),
         storage,
         network,

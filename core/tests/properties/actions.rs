@@ -91,6 +91,8 @@ pub struct Setup {
     pub pre_vote: bool,
     pub check_quorum: bool,
     pub stickiness: bool,
+    /// The nodes with adaptive timeouts. Bit `n` stands for node `n + 1`.
+    pub adaptive_bits: u8,
     pub small_limits: bool,
     /// With membership changes, disk faults are off, so that every quorum is available at the end.
     pub changes_membership: bool,
@@ -133,6 +135,7 @@ pub fn setup() -> impl Strategy<Value = Setup> {
             // Without pre-vote or stickiness, a node that missed its removal disrupts elections
             // forever.
             stickiness: stickiness || (changes_membership && !pre_vote),
+            adaptive_bits: 0,
             small_limits,
             changes_membership,
             catch_up_rounds: None,
@@ -207,4 +210,15 @@ pub fn action() -> impl Strategy<Value = Action> {
         4 => (1..=5u64).prop_map(Action::FailDisk),
         1 => (1..=5u64, any::<usize>()).prop_map(|(node, from)| Action::Corrupt(node, from)),
     ]
+}
+
+/// Gives none, all or some of a run's nodes adaptive timeouts.
+pub fn with_any_timeouts(
+    run: impl Strategy<Value = (Setup, Vec<Action>)>,
+) -> impl Strategy<Value = (Setup, Vec<Action>)> {
+    let nodes = prop_oneof![2 => Just(0), 2 => Just(u8::MAX), 1 => any::<u8>()];
+    (run, nodes).prop_map(|((mut setup, actions), nodes)| {
+        setup.adaptive_bits = nodes;
+        (setup, actions)
+    })
 }

@@ -1,7 +1,7 @@
 //! Schedules weighted towards membership changes and leadership transfers (paper 6; thesis 3.10 and
 //! 4).
 
-use super::actions::{Action, Setup, Stimulus};
+use super::actions::{Action, Setup, Stimulus, with_any_timeouts};
 use super::{NOT_RECORDED, World, run};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -20,6 +20,7 @@ pub fn setup() -> impl Strategy<Value = Setup> {
         pre_vote,
         check_quorum: true,
         stickiness: true,
+        adaptive_bits: 0,
         small_limits: false,
         changes_membership: true,
         joiners: NODES - size,
@@ -98,7 +99,9 @@ proptest! {
     /// After any schedule, the healed cluster has no pending request and can still commit a change
     /// to voters {2, 4, 6}.
     #[test]
-    fn membership_changes_are_safe_and_complete(setup in setup(), actions in schedule()) {
+    fn membership_changes_are_safe_and_complete(
+        (setup, actions) in with_any_timeouts((setup(), schedule()))
+    ) {
         let mut world = run(setup, &actions, NOT_RECORDED, |_| {});
         world.heal();
         prop_assert!(world.cluster.nodes.values().all(|node| node.pending_tickets.is_empty()));

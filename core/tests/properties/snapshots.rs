@@ -20,6 +20,7 @@ fn setup(rng: &mut Rng, evicts: bool) -> Setup {
         pre_vote: true,
         check_quorum: true,
         stickiness: true,
+        adaptive_bits: 0,
         small_limits: false,
         changes_membership: true,
         joiners: 0,
@@ -110,7 +111,8 @@ fn committed_state_survives_snapshots_and_crashes_in_any_order() {
         // and postpones most snapshots. These runs need more steps.
         let mut rng = Rng::new(seed);
         let evicts = seed >= SEEDS;
-        let setup = setup(&mut rng, evicts);
+        let mut setup = setup(&mut rng, evicts);
+        setup.adaptive_bits = [0, u8::MAX][seed as usize % 2];
         let mut world = World::new(setup);
         for _ in 0..if evicts { 8_000 } else { 4_000 } {
             let node = 1 + rng.below(setup.size);

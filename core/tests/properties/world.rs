@@ -62,6 +62,11 @@ impl World {
                 config.limits.open_reads = 3;
             }
         });
+        for id in 1..=setup.size + setup.joiners {
+            if (setup.adaptive_bits >> (id - 1)) & 1 == 1 {
+                cluster.feed(id, [Input::AdaptTimeouts]);
+            }
+        }
         cluster.auto_persist = setup.auto_persist;
         cluster.auto_apply = setup.auto_apply;
         World {
@@ -392,7 +397,10 @@ impl World {
         // Run long enough for the promotion of an unreachable node to time out.
         let rounds = config(S1).limits.catch_up_rounds;
         let promotion_timeout = rounds * config(S1).timing.election_max.0;
-        let duration_micros = (2 * promotion_timeout).max(Span::millis(5_000).0);
+        // With adaptive timeouts, every election timer may be at the end of its back-off.
+        let back_off =
+            u64::from(self.setup.adaptive_bits != 0) * 32 * config(S1).timing.election_max.0;
+        let duration_micros = back_off + (2 * promotion_timeout).max(Span::millis(5_000).0);
         for _ in 0..duration_micros.div_ceil(Span::millis(100).0) {
             self.cluster.run_for(Span::millis(100));
             for id in self.cluster.leaders() {

@@ -71,6 +71,8 @@ pub(crate) struct Environment {
     pub target_memberships: Vec<Members>,
     /// Writes wait until the search completes them; otherwise they complete at once.
     pub slow_disk: bool,
+    /// Whether the nodes have adaptive timeouts.
+    pub adaptive_timeouts: bool,
     /// Whether outgoing messages are checked against the sender's disk.
     pub check_durability: bool,
     /// Clocks that advance independently.
@@ -341,5 +343,8 @@ fn boot(
         ..env.config.clone()
     };
     let booted = Raft::boot(config, disk, now);
-    booted.map_err(|err| Finding::new("Boots", format!("{id} cannot start: {err}")))
+    let mut raft =
+        booted.map_err(|err| Finding::new("Boots", format!("{id} cannot start: {err}")))?;
+    raft.set_adaptive_timeouts(env.adaptive_timeouts);
+    Ok(raft)
 }

@@ -82,6 +82,8 @@ pub struct Scope {
     pub prelude: &'static [PreludeStep],
     /// Whether writes stay pending until the search completes them, instead of completing immediately.
     pub slow_disk: bool,
+    /// Whether the nodes have adaptive timeouts, as servers do.
+    pub adaptive_timeouts: bool,
     /// Changes to the configuration of every node.
     pub configure: fn(&mut Config),
     /// Selects messages that are always dropped, to shrink the state space.
@@ -122,6 +124,7 @@ impl Scope {
             clocks: None,
             prelude: NO_PRELUDE,
             slow_disk: false,
+            adaptive_timeouts: false,
             configure: |_| {},
             drop_if: |_| false,
             prune_replies: true,
@@ -147,6 +150,17 @@ impl Scope {
             symmetric: false,
             validation: Validation::Nothing,
             walks: 0,
+            ..self
+        }
+    }
+
+    /// The same search with adaptive timeouts. They break ties by node ID, so symmetry does not hold.
+    pub(super) fn adaptive(self, name: &'static str, about: &'static str) -> Scope {
+        Scope {
+            name,
+            about,
+            adaptive_timeouts: true,
+            symmetric: false,
             ..self
         }
     }
@@ -189,6 +203,7 @@ impl Scope {
                 .collect(),
             config,
             slow_disk: self.slow_disk,
+            adaptive_timeouts: self.adaptive_timeouts,
             check_durability: self.check_durability,
             clocks: self.clocks,
             collects_trace: self.validation != Validation::Nothing,

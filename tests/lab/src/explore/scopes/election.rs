@@ -18,6 +18,8 @@ pub(super) fn scopes() -> Vec<Scope> {
         sticky(),
         failover_hints(),
         election_far(),
+        pre_vote().adaptive("pre-vote-adaptive", "as pre-vote, with adaptive timeouts"),
+        sticky().adaptive("sticky-adaptive", "as sticky, with adaptive timeouts"),
     ]
 }
 

@@ -86,6 +86,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         lease_restart(),
         lease_votes(),
         lease_pre_vote(),
+        lease_shipped().adaptive("lease-adaptive", "as lease-shipped, with adaptive timeouts"),
     ]
 }
 

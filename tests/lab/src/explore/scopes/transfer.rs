@@ -17,11 +17,12 @@ pub(super) fn scopes() -> Vec<Scope> {
         },
         ..Scope::new("transfer", "a transfer that may time out, one write")
     };
+    let two_terms = Scope {
+        max_term: 2,
+        ..one_transfer.clone()
+    };
     vec![
-        Scope {
-            max_term: 2,
-            ..one_transfer.clone()
-        },
+        two_terms.clone(),
         Scope {
             name: "transfer-against",
             about: "a transfer races with an election, heartbeats lost",
@@ -45,5 +46,6 @@ pub(super) fn scopes() -> Vec<Scope> {
             },
             ..one_transfer
         },
+        two_terms.adaptive("transfer-adaptive", "as transfer, with adaptive timeouts"),
     ]
 }
