@@ -203,6 +203,7 @@ pub const STEPS: &[Step] = &[
         simulate(workspace, "--seeds 20")?;
         simulate(workspace, "--profile adaptive --seeds 10")?;
         simulate(workspace, "--profile slow --seeds 200")?;
+        simulate(workspace, "--profile majority-returns --seeds 200")?;
         simulate(workspace, "--profile mixed --seeds 5")
     }).needing(&[&[setup::UNIX]]),
     step("web", When::Fast, "the web UI's unit tests, and its narration against the simulator",

@@ -9,6 +9,7 @@ mod commit_notice;
 mod hints;
 mod promotions;
 mod rare_cases;
+mod recovery;
 mod slow;
 mod staleness;
 
@@ -212,6 +213,14 @@ pub static GROUP_PROFILES: &[Profile] = &[
                 within a bound.",
         setup: slow::setup,
         driver: Driver::Scenario(slow::progress),
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "majority-returns",
+        about: "Disks hang, links break and nodes are away. A healthy majority that returns must \
+                commit within a few election timeouts.",
+        setup: recovery::setup,
+        driver: Driver::Scenario(recovery::majority_returns),
         plugins: CHECKERS,
     },
     Profile {
