@@ -91,6 +91,10 @@ pub struct Setup {
     /// servers do. A frozen node then reports its pause when it resumes.
     #[serde(default)]
     pub adaptive_timeouts: bool,
+    /// In a sharded cluster with `adaptive_timeouts`, the machines that still run a release without
+    /// them. Bit n stands for node n.
+    #[serde(skip)]
+    pub fixed_timeout_nodes: u32,
     /// Whether the nodes use the real server's options, and report their events to external
     /// checkers ([`GroupMut::take_node_events`](crate::GroupMut::take_node_events)).
     #[serde(default)]
@@ -348,6 +352,7 @@ impl Setup {
             atomic_steps: false,
             initial_sessions: false,
             adaptive_timeouts: false,
+            fixed_timeout_nodes: 0,
             as_server: false,
             zones: None,
             group: GroupId(0),
@@ -386,6 +391,13 @@ impl Setup {
         self.autopilot = voters.map(Policy::demo);
         self.learners = voters.map_or(0, |voters| self.nodes.saturating_sub(voters));
         self
+    }
+
+    /// Whether the replicas on this machine have adaptive timeouts.
+    #[must_use]
+    pub fn has_adaptive_timeouts(&self, machine: u64) -> bool {
+        let is_fixed = machine < u32::BITS.into() && (self.fixed_timeout_nodes >> machine) & 1 == 1;
+        self.adaptive_timeouts && !is_fixed
     }
 
     /// The node that a client tries after `node` has not served it. Skips the IDs of replicas that

@@ -40,7 +40,7 @@ pub use groups::GROUP_PROFILES;
 pub const DEFAULT_STEPS: u64 = 20_000;
 
 /// Former profile names that are still accepted, each with its current name.
-pub const ALIASES: [(&str, &str); 14] = [
+pub const ALIASES: [(&str, &str); 15] = [
     ("storm", "classic"),
     ("return", "follower-rejoins"),
     ("deaf", "one-way-partition"),
@@ -55,6 +55,7 @@ pub const ALIASES: [(&str, &str); 14] = [
     ("unheard", "isolated-leader"),
     ("forgotten", "lost-entries"),
     ("overtaken", "outdated-snapshots"),
+    ("adaptive-mixed", "mixed"),
 ];
 
 /// The profiles that run whole nodes. A plug-in with `in_percent(n)` runs in n% of the seeds.
@@ -185,16 +186,6 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
         setup: clusters::joining,
         driver: Driver::Ticks(&[]),
         plugins: &[plugin("site", |streams| Box::new(SiteOperator::new(streams))).required()],
-    },
-    Profile {
-        name: "adaptive-mixed",
-        about: "Like `mixed`, with adaptive timeouts.",
-        setup: |seed| Setup {
-            adaptive_timeouts: true,
-            ..clusters::mixed(seed)
-        },
-        driver: Driver::Ticks(clusters::FIRST_MIGRATION),
-        plugins: MIXED,
     },
 ];
 

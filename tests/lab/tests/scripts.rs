@@ -18,6 +18,45 @@ fn a_short_run_passes_and_its_script_replays_it() {
     }
 }
 
+#[test]
+fn scripts_record_which_nodes_have_adaptive_timeouts() {
+    let timeouts = |script: &Script| [1, 2, 3].map(|node| script.setup.has_adaptive_timeouts(node));
+    for (text, expected) in [
+        ("mixed\nseed 3", [false; 3]),
+        ("adaptive-mixed\nseed 3", [true; 3]),
+        ("mixed\nseed 3\ntimeouts adaptive", [true; 3]),
+        (
+            "mixed\ntimeouts adaptive except 1 3\nseed 3",
+            [false, true, false],
+        ),
+    ] {
+        let script: Script = format!("profile {text}").parse().unwrap();
+        assert_eq!(timeouts(&script), expected, "{text}");
+        let printed: Script = script.to_string().parse().unwrap();
+        assert_eq!(printed.setup, script.setup, "{text}");
+    }
+    for invalid in [
+        "",
+        "fixed",
+        "adaptive except",
+        "adaptive except 0",
+        "adaptive except 32",
+    ] {
+        let text = format!("profile mixed\ntimeouts {invalid}");
+        assert!(text.parse::<Script>().is_err(), "{invalid}");
+    }
+}
+
+#[test]
+fn new_seeds_have_adaptive_timeouts_and_some_are_upgrading() {
+    for profile in Profile::all().filter(|profile| profile.is_cluster()) {
+        let setups = Vec::from_iter((0..100).map(profile.setup));
+        assert!(setups.iter().all(|setup| setup.adaptive_timeouts));
+        let upgrading = setups.iter().filter(|setup| setup.fixed_timeout_nodes != 0);
+        assert!((3..=30).contains(&upgrading.count()), "{}", profile.name);
+    }
+}
+
 /// A misdirected write lands at the wrong place on disk. Only the simulator's disk model supports this
 /// fault, so it has no effect if the `wal` plug-in replaces that model with the real WAL.
 #[test]

@@ -97,7 +97,7 @@ pub fn service(seed: u64) -> Setup {
     setup.host = classic.host;
     setup.host.busy_max = classic.host.busy_max.min(5_000);
     setup.zones = Some(0);
-    with_migrations(setup)
+    with_migrations(with_server_timeouts(setup))
 }
 
 pub fn permissions(seed: u64) -> Setup {
@@ -140,7 +140,20 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
     setup.limits.retained_entries = rng.below(5);
     setup.snapshots.chunk_bytes = 128 << rng.below(5);
     setup.zones = Some(zones);
-    setup
+    with_server_timeouts(setup)
+}
+
+/// Turns on adaptive timeouts. In a fifth of the seeds, the cluster is in the middle of an upgrade,
+/// and about half of its nodes still have fixed timeouts.
+fn with_server_timeouts(setup: Setup) -> Setup {
+    let mut rng = Streams::new(setup.seed).claim(Source::Timeouts);
+    let is_upgrading = rng.below(5) == 0;
+    let old_nodes = (1..=setup.nodes).filter(|_| is_upgrading && rng.below(2) == 0);
+    Setup {
+        adaptive_timeouts: true,
+        fixed_timeout_nodes: old_nodes.map(|node| 1 << node).sum(),
+        ..setup
+    }
 }
 
 /// Enables key migrations, as in the server. A new range then takes over existing keys, and its

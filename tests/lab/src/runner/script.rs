@@ -3,6 +3,7 @@
 //! ```text
 //! profile migrations
 //! seed 7
+//! timeouts adaptive except 2
 //! plugins reads backups
 //! at 500ms Change {"do":"add","name":"p","from":"j","to":"n"}
 //! at 750ms Crash 2
@@ -45,7 +46,9 @@ pub enum ScriptError {
 #[allow(missing_docs, reason = "the messages describe the variants")]
 #[derive(Debug, thiserror::Error)]
 pub enum LineError {
-    #[error("expected seed, plugins, at, heal or expect, found `{0}`")]
+    #[error("expected `adaptive` or `adaptive except NODE...`, found `{0}`")]
+    Timeouts(String),
+    #[error("expected seed, timeouts, plugins, at, heal or expect, found `{0}`")]
     Keyword(String),
     #[error("invalid seed `{0}`")]
     Seed(String),
@@ -159,7 +162,16 @@ impl Script {
         match first_word(line) {
             ("seed", seed) => {
                 let seed = seed.parse().map_err(|_| LineError::Seed(seed.into()))?;
-                self.setup = (self.profile.setup)(seed);
+                self.setup = Setup {
+                    adaptive_timeouts: self.setup.adaptive_timeouts,
+                    fixed_timeout_nodes: self.setup.fixed_timeout_nodes,
+                    ..(self.profile.setup)(seed)
+                };
+            }
+            ("timeouts", rest) => {
+                let fixed = parse_timeouts(rest).ok_or_else(|| LineError::Timeouts(rest.into()))?;
+                self.setup.adaptive_timeouts = true;
+                self.setup.fixed_timeout_nodes = fixed;
             }
             ("plugins", names) => {
                 let known = Vec::from_iter(self.profile.plugins.iter().map(|plugin| plugin.name));
@@ -211,6 +223,20 @@ fn first_word(text: &str) -> (&str, &str) {
     (word, rest.trim_start())
 }
 
+/// Returns the nodes that keep fixed timeouts, as a bit set.
+fn parse_timeouts(text: &str) -> Option<u32> {
+    match Vec::from_iter(text.split_whitespace()).as_slice() {
+        ["adaptive"] => Some(0),
+        ["adaptive", "except", nodes @ ..] if !nodes.is_empty() => {
+            nodes.iter().try_fold(0, |set, node| {
+                let node = node.parse().ok().filter(|node| *node > 0)?;
+                Some(set | 1_u32.checked_shl(node)?)
+            })
+        }
+        _ => None,
+    }
+}
+
 fn parse_action(text: &str) -> Result<Event, LineError> {
     let value = match first_word(text) {
         (name, "") => Ok(json!(name)),
@@ -234,6 +260,9 @@ impl FromStr for Script {
         };
         let mut script = profile.script(0);
         script.plugins.clear();
+        // Scripts of 0.9.0 and earlier have no `timeouts` line. Only one profile had adaptive ones.
+        script.setup.adaptive_timeouts = name == "adaptive-mixed";
+        script.setup.fixed_timeout_nodes = 0;
         for (number, line) in lines {
             script
                 .parse_line(line)
@@ -250,6 +279,13 @@ impl fmt::Display for Script {
             "profile {}\nseed {}",
             self.profile.name, self.setup.seed
         )?;
+        if self.setup.adaptive_timeouts {
+            let fixed =
+                (1..u32::BITS).filter(|node| !self.setup.has_adaptive_timeouts((*node).into()));
+            let fixed = String::from_iter(fixed.map(|node| format!(" {node}")));
+            let except = if fixed.is_empty() { "" } else { " except" };
+            writeln!(out, "timeouts adaptive{except}{fixed}")?;
+        }
         if !self.plugins.is_empty() {
             writeln!(out, "plugins {}", self.plugins.join(" "))?;
         }

@@ -45,6 +45,7 @@ pub enum Source {
     Wal,
     Permissions,
     Site,
+    Timeouts,
 }
 
 /// Hands out the streams of one run.

@@ -232,7 +232,9 @@ impl Server {
         let mut config = Config::server(id.main_replica(), cluster, boot);
         // Heartbeats are most of a run's cost.
         config.timing.heartbeat = Span::millis(150);
-        let raft = Raft::boot(config, dir.log.clone(), site.now).expect("the log is intact");
+        let mut raft = Raft::boot(config, dir.log.clone(), site.now).expect("the log is intact");
+        // An old version has fixed timeouts.
+        raft.set_adaptive_timeouts(host.level == raftwerk_wire::newer::LEVEL);
         let seeds = [host.command.join(), dir.join_state.addresses()].concat();
         let polling = Polling::new(site.now, seeds, join_request(&raft, dir.is_removed));
         let options = ReplicaOptions {
