@@ -6,6 +6,8 @@ use raftwerk_kv::{Command, CommandResult, SessionTag, Store};
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
+use raftwerk_sim::ranges::TICK;
+use raftwerk_wire::view::NodeCondition::Frozen;
 use std::collections::VecDeque;
 
 /// In microseconds.
@@ -103,6 +105,15 @@ struct Rejection {
 impl Plugin for RejectedRevocations {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let now = cx.cluster.now();
+        // With adaptive timeouts, a leader's own pause stops the countdown.
+        let main = cx.cluster.group(MAIN);
+        if let Some(first) = &mut self.first_rejection
+            && let Some(leader) = main.newest_leader()
+            && main.setup().has_adaptive_timeouts(leader)
+            && matches!(main.node_status(leader), Some((_, _, Frozen)))
+        {
+            first.seen_at += TICK;
+        }
         self.recent_calls
             .retain(|call| now < call.sent_at + TTL / 3);
         for call in &self.recent_calls {

@@ -146,6 +146,10 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     request_transfer(cx, Some(old_leader));
     sleep(cx, MAX_TRANSFER_DELAY)?;
     let has_transferred = leader(cx) == old_leader;
+    // The restarted node expires nothing until it has replayed its log, which can take seconds.
+    run_until(cx, |cx| {
+        cx.leader(MAIN).is_some() && leader_knows_ttls(cx, any_index)
+    })?;
     // Wait for the lease to expire. It was granted for `3 * TTL`, and has less than `TTL / 2` left.
     // So it outlasts this deadline only if its TTL was reset.
     let deadline = cx.cluster.now() + 2 * TTL;
