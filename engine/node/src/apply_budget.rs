@@ -42,6 +42,11 @@ impl ApplyBudget {
         self.exhausted = false;
     }
 
+    /// Makes the remaining entries wait for the next iteration.
+    pub fn exhaust(&mut self) {
+        self.exhausted = true;
+    }
+
     /// Whether a command is waiting for the next iteration.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {

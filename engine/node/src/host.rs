@@ -138,6 +138,10 @@ pub trait Host {
         true
     }
 
+    /// The replica has stopped before an entry, because it has done enough work for one loop
+    /// iteration. The host must apply entries again without waiting for input.
+    fn defer_applying(&mut self) {}
+
     /// Executes a command, or swaps in the clone that has executed it.
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         // Raft's log entries have no timestamp.

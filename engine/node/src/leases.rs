@@ -37,11 +37,16 @@ const LONG_PAUSE: Span = Span::millis(1_000);
 /// This much of a shorter stop counts. A client that renews at half its TTL outlasts it.
 const TOLERABLE_PAUSE: Span = Span::millis(500);
 
+/// Bounds the work of one call of [`LeaseDeadlines::enter_term`].
+const MAX_LEASES_PER_STEP: usize = 4_096;
+
 /// The expiry deadline of each lease.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaseDeadlines {
     /// The term of the last applied entry.
     applied_term: u64,
+    /// While [`LeaseDeadlines::enter_term`] is unfinished: the next lease that it visits.
+    next_to_visit: Option<i64>,
     /// Whether a checkpoint of `applied_term` was applied. A checkpoint is a log entry that tells
     /// the followers which leases the leader renews, because the renewals themselves are not
     /// logged.
@@ -104,6 +109,7 @@ impl LeaseDeadlines {
     /// deadlines, so every lease counts as possibly renewed.
     pub fn load(&mut self, store: &Store, last: LogId) {
         self.applied_term = last.term.0;
+        self.next_to_visit = None;
         self.has_checkpoint = false;
         self.deadlines.clear();
         self.grant_indexes.clear();
@@ -150,7 +156,10 @@ impl LeaseDeadlines {
             term,
             ..LeaderState::default()
         };
-        self.rebuild_expiry_queue();
+        // Normally the term's first entry is not applied yet, and `enter_term` fills the queue.
+        if term == self.applied_term {
+            self.rebuild_expiry_queue();
+        }
     }
 
     /// This process has not run for `pause`. Clients could not renew at a stopped leader, so a
@@ -201,22 +210,32 @@ impl LeaseDeadlines {
     /// Renewals are not replicated, so the first entry of a new term restarts the TTL of every
     /// lease that the previous leader may have renewed. Those are the leases that the previous
     /// leader listed in its checkpoints, or all leases if it logged no checkpoint.
-    pub fn enter_term(&mut self, term: u64, store: &Store, now: Time) {
+    ///
+    /// Returns false if more leases remain. The entry must then wait for another call.
+    pub fn enter_term(&mut self, term: u64, store: &Store, now: Time) -> bool {
         if term == self.applied_term {
-            return;
+            return true;
         }
-        let renewed = std::mem::take(&mut self.renewed);
         let restart_all = !self.has_checkpoint;
+        let first = self.next_to_visit.take().unwrap_or(i64::MIN);
+        let mut leases = self.deadlines.range(first..).map(|(id, _)| *id);
+        let step = Vec::from_iter(leases.by_ref().take(MAX_LEASES_PER_STEP));
+        self.next_to_visit = leases.next();
+        for id in step {
+            let may_be_renewed = self.renewed.remove(&id) || restart_all;
+            if may_be_renewed && let Some(lease) = store.lease(id) {
+                self.restart_ttl(&lease, now);
+            }
+            if self.leader.term == term {
+                self.leader.expiry_queue.insert((self.deadlines[&id], id));
+            }
+        }
+        if self.next_to_visit.is_some() {
+            return false;
+        }
         self.applied_term = term;
         self.has_checkpoint = false;
-        if restart_all {
-            store
-                .leases()
-                .for_each(|lease| self.restart_ttl(&lease, now));
-        } else {
-            let leases = renewed.iter().filter_map(|id| store.lease(*id));
-            leases.for_each(|lease| self.restart_ttl(&lease, now));
-        }
+        true
     }
 
     /// Updates the deadlines after the store has applied a command.

@@ -245,3 +245,24 @@ fn an_import_rereads_the_lease_log() {
     deadlines.reset_after_import(store, at(2));
     assert_eq!(expiry_step(deadlines), LeaseStep::Expire { seen: 0 });
 }
+
+/// The previous leader logged no checkpoint, so every TTL restarts.
+#[test]
+fn new_term_visits_many_leases_in_steps() {
+    let mut member = Member::new();
+    let count = 2 * MAX_LEASES_PER_STEP + 1;
+    for lease in 1..=count as i64 {
+        let grant = Command::GrantLease { lease, seconds: 10 };
+        member.apply(&Request::from(grant).encode(), at(0));
+    }
+    let Member { deadlines, store } = &mut member;
+    deadlines.tick(Some(2), Some(at(5)), ELECTION_TIMEOUT);
+    for _ in 0..2 {
+        assert!(!deadlines.enter_term(2, store, at(5)));
+        assert!(deadlines.pop_expired(Time::NEVER).is_empty());
+    }
+    assert!(deadlines.enter_term(2, store, at(5)));
+    assert!(deadlines.pop_expired(at(14)).is_empty());
+    let batches = std::iter::repeat_with(|| deadlines.pop_expired(at(15)).len());
+    assert_eq!(batches.take_while(|batch| *batch > 0).sum::<usize>(), count);
+}

@@ -49,7 +49,11 @@ impl<C> Replica<C> {
                 self.halted = Some(Halt::Corrupt(id));
                 return;
             }
-            self.leases.enter_term(entry.id.term.0, &self.store, now);
+            if !self.leases.enter_term(entry.id.term.0, &self.store, now) {
+                host.defer_applying();
+                to = entry.id.index.prev();
+                break;
+            }
             let Some((command, decoded)) = decoded else {
                 self.snapshots.log_bytes += entry.size();
                 continue;

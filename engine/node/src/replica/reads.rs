@@ -5,7 +5,11 @@ use super::Replica;
 use crate::host::{Accepted, Host};
 use crate::request::{ReadError, ReadPermit, ReadSubject, Reply};
 use crate::waiting::RequestState;
-use raftwerk_core::{Index, ReadPath, Refusal, Ticket, Time};
+use raftwerk_core::{Index, ReadPath, Refusal, Span, Ticket, Time};
+
+/// After an election, the renewals of all leases may wait for one slow commit. Retrying them in
+/// every loop iteration would be costly. Each retry restarts the TTL, which is far longer than this.
+const RENEWAL_RETRY_INTERVAL: Span = Span::millis(50);
 
 impl<C> Replica<C> {
     /// A lease's remaining TTL in seconds. Only valid with a permit for [`ReadSubject::LeaseTtls`].
@@ -121,6 +125,12 @@ impl<C> Replica<C> {
     /// proposed, the client is not yet told that the lease has ended, because a new leader may drop
     /// that entry and keep the lease.
     pub(super) fn retry_waiting_renewals(&mut self, now: Time) {
+        let (retried_at, applied_then) = self.renewals_retried;
+        let leads = self.leases.is_caught_up_leader(self.raft.view().term().0);
+        if leads && applied_then == self.applied && now.since(retried_at) < RENEWAL_RETRY_INTERVAL {
+            return;
+        }
+        self.renewals_retried = (now, self.applied);
         for (caller, id, permit) in std::mem::take(&mut self.waiting_renewals) {
             self.finish_read(now, ReadSubject::Renewal(id), permit, caller);
         }

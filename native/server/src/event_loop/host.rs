@@ -156,6 +156,10 @@ impl Host for ServerHost {
         execution == Execution::Now
     }
 
+    fn defer_applying(&mut self) {
+        self.budget.exhaust();
+    }
+
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         // A consistency check may be waiting for a copy of the store as of the previous index. Send
         // that copy before this entry changes the store.
