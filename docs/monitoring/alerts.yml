@@ -110,6 +110,13 @@ groups:
           summary: "{{ $labels.instance }} uses over 70% of its memory limit."
           runbook_url: "docs/operate/runbook.md#raftwerkmemoryhigh"
 
+      - alert: RaftwerkWatchesRefused
+        expr: increase(raftwerk_limit_rejections_total{limit=~"watches|watch_connections"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has refused watches."
+          runbook_url: "docs/operate/runbook.md#raftwerkwatchesrefused"
+
       - alert: RaftwerkCertificateRejected
         expr: raftwerk_certificate_rejected == 1
         for: 1m

@@ -216,6 +216,16 @@ impl Store {
         self.leases.iter()
     }
 
+    /// The number of leases plus their keys, all of which [`Store::leases`] visits.
+    pub fn lease_rows(&self) -> usize {
+        self.leases.rows()
+    }
+
+    /// Like [`Store::leases`], but only those with an ID above `id`.
+    pub fn leases_after(&self, id: Option<i64>) -> impl Iterator<Item = Lease> {
+        self.leases.after(id)
+    }
+
     /// A lease, if it exists.
     pub fn lease(&self, id: i64) -> Option<Lease> {
         self.leases.get(id)

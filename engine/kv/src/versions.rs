@@ -44,6 +44,10 @@
 //! `a_replica_from_an_mvcc_snapshot_is_identical` (4). In `tests/store`:
 //! `every_revision_of_a_long_history_is_read_as_it_was` (reads across the bookmarks of 3).
 
+mod search;
+
+pub(crate) use search::ChangeSearch;
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -418,13 +422,6 @@ impl Versions {
         }
     }
 
-    /// The version of a key at `revision`, or `None` if the key did not exist then or has no
-    /// bookmark after `revision`.
-    fn get_via_bookmark(&self, key: &[u8], revision: u64) -> Option<Record> {
-        let current = None;
-        self.get(key, current, revision)
-    }
-
     /// The version at `revision` of a key that exists now, or `None` if the key did not exist then.
     ///
     /// Also returns `None` if the key has a bookmark (an entry in the index of past versions) after
@@ -465,61 +462,48 @@ impl Versions {
         }
     }
 
-    /// The versions at `revision` of the keys that have a later bookmark, in key order.
-    pub fn bookmarked_at(&self, keys: &Keys, revision: u64) -> VersionsAt<'_> {
+    /// The indexes of an interval's bookmarks.
+    pub fn bookmark_indexes(&self, keys: &Keys) -> Range<usize> {
         let begin = self.bookmarks.rank(|(key, _)| keys.begins_after(key));
         let end = self.bookmarks.rank(|(key, _)| !keys.ends_before(key));
-        VersionsAt {
-            versions: self,
-            revision,
-            remaining: begin..end,
-        }
+        begin..end
     }
-}
 
-/// Yields the version that each key of an interval had at `revision`, for the keys that have an
-/// index entry (a bookmark) after that revision. A key may have several bookmarks, so each step
-/// moves past all bookmarks of one key.
-pub(crate) struct VersionsAt<'a> {
-    versions: &'a Versions,
-    revision: u64,
-    /// The indexes in `Versions::bookmarks` that are not visited yet.
-    remaining: Range<usize>,
-}
-
-impl VersionsAt<'_> {
-    /// An upper bound on the keys that the iterator visits.
-    pub fn max_steps(&self) -> usize {
-        self.remaining.len()
-    }
-}
-
-impl Iterator for VersionsAt<'_> {
-    type Item = Record;
-
-    fn next(&mut self) -> Option<Record> {
-        let bookmarks = &self.versions.bookmarks;
-        while !self.remaining.is_empty() {
-            let Bookmark((key, _)) = bookmarks.at(self.remaining.start)?;
-            self.remaining.start = bookmarks.rank(|(other, _)| other <= key);
-            if let Some(found) = self.versions.get_via_bookmark(key, self.revision) {
-                return Some(found);
+    /// The versions at `revision` of the keys that have a later bookmark, in key order.
+    pub fn bookmarked_at<'a>(
+        &'a self,
+        keys: &Keys,
+        revision: u64,
+        descending: bool,
+    ) -> impl Iterator<Item = Record> + use<'a> {
+        let mut rows = self.bookmarks.rows(self.bookmark_indexes(keys));
+        let is_later = move |Bookmark((_, end_revision)): &&Bookmark| *end_revision > revision;
+        let later = std::iter::from_fn(move || match descending {
+            true => rows.rfind(is_later),
+            false => rows.find(is_later),
+        });
+        let mut later = later.map(|Bookmark(id)| id).peekable();
+        // Of a key's bookmarks after `revision`, only the first leads back to that revision.
+        let first_of_each_key = std::iter::from_fn(move || {
+            let mut first = later.next()?;
+            while let Some(other) = later.next_if(|(key, _)| *key == first.0) {
+                if descending {
+                    first = other;
+                }
             }
-        }
-        None
-    }
-}
-
-impl DoubleEndedIterator for VersionsAt<'_> {
-    fn next_back(&mut self) -> Option<Record> {
-        let bookmarks = &self.versions.bookmarks;
-        while !self.remaining.is_empty() {
-            let Bookmark((key, _)) = bookmarks.at(self.remaining.end - 1)?;
-            self.remaining.end = bookmarks.rank(|(other, _)| other < key);
-            if let Some(found) = self.versions.get_via_bookmark(key, self.revision) {
-                return Some(found);
+            Some(first)
+        });
+        first_of_each_key.filter_map(move |(key, _)| {
+            // The bookmark shares its buffer with its version, so most keys need no lookup.
+            let record = Record::from_key(key.clone());
+            let header = record.header();
+            if header.mod_revision <= revision {
+                Some(record)
+            } else if header.create_revision > revision {
+                None
+            } else {
+                self.walk_back(key, header.mod_revision, revision)
             }
-        }
-        None
+        })
     }
 }

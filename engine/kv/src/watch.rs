@@ -9,6 +9,7 @@
 
 mod intervals;
 mod resume;
+mod scan;
 mod watchers;
 
 pub use watchers::Watchers;
@@ -16,9 +17,10 @@ pub use watchers::Watchers;
 use crate::command::Payload;
 use crate::history::{Change, Compacted};
 use crate::range::Keys;
-use crate::record::Record;
 use crate::result::KeyValue;
 use crate::store::{HistoryState, Store};
+use scan::Paused;
+use std::task::Poll;
 
 /// The fixed overhead of an event, in bytes.
 pub const EVENT_BYTES: usize = 64;
@@ -46,6 +48,9 @@ pub struct Watch {
     /// If the watch starts at a compacted revision, [`Watch::resume`] rebuilds that revision's
     /// changes from the keys. They are delivered before anything else, from the end of this list.
     rebuilt: Vec<Change>,
+    /// The changes of other keys that were scanned since the last event or search.
+    unrelated: usize,
+    paused: Option<Box<Paused>>,
 }
 
 /// A change of a watched key.
@@ -79,6 +84,8 @@ impl Watch {
             after,
             first_unread: None,
             rebuilt: Vec::new(),
+            unrelated: 0,
+            paused: None,
         }
     }
 
@@ -94,6 +101,7 @@ impl Watch {
         if revision > self.after {
             self.after = revision;
             self.first_unread = None;
+            self.paused = None;
         }
     }
 
@@ -124,9 +132,28 @@ impl Watch {
     ///
     /// The next revision is compacted.
     pub fn read(&mut self, store: &Store, max_bytes: usize) -> Result<Option<Update>, Compacted> {
+        loop {
+            if let Poll::Ready(update) = self.read_within(store, max_bytes, usize::MAX)? {
+                return Ok(update);
+            }
+        }
+    }
+
+    /// Like [`Watch::read`], but pauses after visiting about `steps` changes or keys. The next call
+    /// continues there, and may pass a newer version of the store.
+    ///
+    /// # Errors
+    ///
+    /// The next revision is compacted.
+    pub fn read_within(
+        &mut self,
+        store: &Store,
+        max_bytes: usize,
+        steps: usize,
+    ) -> Result<Poll<Option<Update>>, Compacted> {
         // If the watch has resumed from a compacted revision, that revision's events come first.
         if let Some(update) = self.read_rebuilt(max_bytes) {
-            return Ok(Some(update));
+            return Ok(Poll::Ready(Some(update)));
         }
         // A migration of other keys may have skipped revisions. They have no events for this watch.
         self.skip_to(store.progress_after_migration(&self.keys, self.after));
@@ -136,44 +163,26 @@ impl Watch {
                 revision: compacted,
             });
         }
-        let mut events = Vec::new();
-        let mut update_revision = 0;
-        let mut size = 0;
-        for (revision, position, key) in
-            store.changed_keys(self.after, self.first_unread_position(store))?
-        {
-            // An update never spans two revisions.
-            if revision > update_revision && !events.is_empty() {
-                break;
-            }
-            let Some(event) = self.event(store, key, revision, position) else {
-                continue;
-            };
-            // The update is full in the middle of a revision. Remember where the next fragment
-            // starts.
-            if size >= max_bytes && !events.is_empty() {
-                self.after = revision - 1;
-                self.first_unread = Some((position, key.detached()));
-                return Ok(Some(Update {
-                    revision,
-                    events,
-                    fragment: true,
-                }));
-            }
-            update_revision = revision;
-            size += event.bytes();
-            events.push(event);
-        }
-        if events.is_empty() {
-            self.skip_to(store.revision());
-            return Ok(None);
-        }
-        self.skip_to(update_revision);
-        Ok(Some(Update {
-            revision: update_revision,
-            events,
+        let history = match &store.history {
+            HistoryState::Mvcc(versions) => return Ok(self.scan(store, versions, max_bytes, steps)),
+            HistoryState::Recent(history) => history,
+        };
+        // Without MVCC, the history is short, and each revision is one change.
+        let changes = history.after(self.after)?;
+        let event = changes
+            .filter(|change| self.keys.contains(change.key()))
+            .find_map(|change| self.event(None, change.clone()));
+        let update = event.map(|event| Update {
+            revision: event.change.revision(),
+            events: vec![event],
             fragment: false,
-        }))
+        });
+        self.skip_to(
+            update
+                .as_ref()
+                .map_or(store.revision(), |update| update.revision),
+        );
+        Ok(Poll::Ready(update))
     }
 
     /// After an update that ended in the middle of a revision (a fragment): an upper bound on the
@@ -214,34 +223,6 @@ impl Watch {
         let moved_to = changes.iter().position(|change| change.key == *key);
         moved_to.unwrap_or(0)
     }
-
-    /// The event for the change of `key` at `revision`, or `None` if this watch does not want it.
-    /// `position` is the index of that change within the revision.
-    fn event(&self, store: &Store, key: &Payload, revision: u64, position: usize) -> Option<Event> {
-        if !self.keys.contains(key) {
-            return None;
-        }
-        let change = match &store.history {
-            HistoryState::Recent(history) => history.after(revision - 1).ok()?.next()?.clone(),
-            HistoryState::Mvcc(versions) => {
-                versions.changes_of(revision)?.changes[position].to_change(revision)
-            }
-        };
-        let is_wanted = match change {
-            Change::Put(_) => self.puts,
-            Change::Deleted { .. } => self.deletes,
-        };
-        // The previous version is the one that `revision` replaced. Only the MVCC history has it.
-        let previous = match &store.history {
-            HistoryState::Mvcc(versions) if self.previous => {
-                let replaced_at = revision;
-                let replaced = versions.walk_back(key, replaced_at, revision - 1);
-                replaced.map(Record::into_item)
-            }
-            _ => None,
-        };
-        is_wanted.then_some(Event { change, previous })
-    }
 }
 
 impl Event {
@@ -253,38 +234,5 @@ impl Event {
             Change::Deleted { key, .. } => key.len(),
         };
         EVENT_BYTES + changed + self.previous.as_ref().map_or(0, bytes)
-    }
-}
-
-/// (revision, position in the revision, key), oldest first.
-type ChangedKeys<'a> = Box<dyn Iterator<Item = (u64, usize, &'a Payload)> + 'a>;
-
-impl Store {
-    /// The keys that changed after revision `after`, without the first `already_read` changes of
-    /// the next revision.
-    fn changed_keys(
-        &self,
-        after: u64,
-        mut already_read: usize,
-    ) -> Result<ChangedKeys<'_>, Compacted> {
-        let revision = self.compacted_revision();
-        if after < revision {
-            return Err(Compacted { revision });
-        }
-        Ok(match &self.history {
-            // Without MVCC, each revision is one change, so none can be partly read.
-            HistoryState::Recent(history) => {
-                let changes = history.after(after)?;
-                Box::new(changes.map(|change| (change.revision(), 0, change.key())))
-            }
-            HistoryState::Mvcc(versions) => {
-                Box::new(versions.after(after).flat_map(move |revision| {
-                    let changes = revision.changes.iter().enumerate();
-                    // `take` leaves 0 behind, so only the first revision is shortened.
-                    let unread = changes.skip(std::mem::take(&mut already_read));
-                    unread.map(|(position, change)| (revision.number, position, &change.key))
-                }))
-            }
-        })
     }
 }

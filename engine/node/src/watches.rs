@@ -14,10 +14,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use store_copies::StoreCopies;
 
+/// One change can wake any number of watches, so they are woken over several loop iterations.
+const MAX_WOKEN_AT_ONCE: usize = 2_048;
+
 /// All watches of a replica. `R` is whatever the driver needs to wake a reader.
 #[derive(Clone, Debug)]
 pub struct OpenWatches<R> {
-    limit: usize,
     /// Empty while all watches are idle, because a live clone forces writes to copy tree nodes.
     store: Arc<Store>,
     /// Clones from before recent compactions, for watches that have not read those revisions yet.
@@ -27,15 +29,6 @@ pub struct OpenWatches<R> {
     /// The reader and the watched keys of each open watch, by watch ID.
     readers: BTreeMap<u64, (R, Keys)>,
     last_id: u64,
-}
-
-/// Why a watch was not opened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OpenWatchError {
-    /// Its start is compacted.
-    Compacted(Compacted),
-    /// The node has reached this limit on watches.
-    TooMany(usize),
 }
 
 /// The result of [`OpenWatches::publish`]. Dropping it frees old copies of the store, which may
@@ -49,12 +42,9 @@ pub struct Published<R> {
     pub expired: Vec<Arc<Store>>,
 }
 
-impl<R: Clone> OpenWatches<R> {
-    /// Allows up to `limit` watches.
-    #[must_use]
-    pub fn new(limit: usize) -> OpenWatches<R> {
+impl<R> Default for OpenWatches<R> {
+    fn default() -> OpenWatches<R> {
         OpenWatches {
-            limit,
             store: Arc::default(),
             uncompacted: StoreCopies::default(),
             waiting: Watchers::default(),
@@ -62,7 +52,9 @@ impl<R: Clone> OpenWatches<R> {
             last_id: 0,
         }
     }
+}
 
+impl<R: Clone> OpenWatches<R> {
     /// The watched keys, oldest watch first.
     pub fn keys(&self) -> impl ExactSizeIterator<Item = &Keys> {
         self.readers.values().map(|(_, keys)| keys)
@@ -71,12 +63,9 @@ impl<R: Clone> OpenWatches<R> {
     /// Opens a watch, and returns its ID. Publish the store before the watch is read.
     ///
     /// # Errors
-    /// See [`OpenWatchError`].
-    pub fn open(&mut self, watch: &Watch, store: &Store, reader: R) -> Result<u64, OpenWatchError> {
-        watch.check(store).map_err(OpenWatchError::Compacted)?;
-        if self.readers.len() >= self.limit {
-            return Err(OpenWatchError::TooMany(self.limit));
-        }
+    /// Its start is compacted.
+    pub fn open(&mut self, watch: &Watch, store: &Store, reader: R) -> Result<u64, Compacted> {
+        watch.check(store)?;
         self.last_id += 1;
         self.readers
             .insert(self.last_id, (reader, watch.keys.clone()));
@@ -132,13 +121,26 @@ impl<R: Clone> OpenWatches<R> {
             let is_stale = self.store.applied() != store.applied();
             is_stale.then(|| store.clone())
         };
-        let due_ids = self.waiting.take_due();
+        let due_ids = self.waiting.take_due(MAX_WOKEN_AT_ONCE);
         let due_readers = due_ids.iter().filter_map(|id| self.readers.get(id));
         Published {
             wake: due_readers.map(|(reader, _)| reader.clone()).collect(),
             _replaced: replacement.map(|new| std::mem::replace(&mut self.store, Arc::new(new))),
             expired: self.uncompacted.expire(store, all_idle),
         }
+    }
+
+    /// Whether more readers are to be woken. The driver must then publish again without waiting.
+    #[must_use]
+    pub fn has_readers_to_wake(&self) -> bool {
+        self.waiting.has_due()
+    }
+
+    /// The revision up to which a watch has no unread events. Unlike a read, this costs an idle
+    /// watch nothing.
+    #[must_use]
+    pub fn progress(&self, id: u64, watch: &Watch) -> u64 {
+        watch.progress().max(self.waiting.progress(id).unwrap_or(0))
     }
 
     /// The store in which a watch finds its next events, with [`Watch::read`]. This is the

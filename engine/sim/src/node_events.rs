@@ -8,9 +8,6 @@ use raftwerk_node::Reply;
 
 use raftwerk_node::watches::OpenWatches;
 
-/// Maximum number of open watches per node.
-const MAX_WATCHES: usize = 8;
-
 /// An observable replica event.
 #[derive(Clone, Debug)]
 pub enum NodeEvent {
@@ -40,7 +37,7 @@ impl HostState {
     /// Creates the state for a starting node.
     #[must_use]
     pub fn new(setup: &Setup) -> HostState {
-        let watches = OpenWatches::new(MAX_WATCHES);
+        let watches = OpenWatches::default();
         HostState {
             watches,
             woken: Vec::new(),

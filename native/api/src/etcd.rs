@@ -53,6 +53,8 @@ use raftwerk_kv::{
 };
 use raftwerk_net::grpc::{CallHeaders, Messages, Responses, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
+use raftwerk_net::listener::Endless;
+use raftwerk_net::pace::Memory;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
@@ -184,6 +186,12 @@ impl EtcdCall {
     /// The client's IP address.
     fn address(&self) -> Option<std::net::IpAddr> {
         self.remote.as_ref().map(|remote| remote.address.ip())
+    }
+
+    /// Whether the call counts toward the fixed limits on calls. Streams that never end would use
+    /// them up, so memory limits those instead, while there is plenty.
+    fn needs_permit(&self) -> bool {
+        Endless::of_call(&self.head.path).is_none() || !Memory::current().is_plentiful()
     }
 
     /// The header of a response.
@@ -360,6 +368,7 @@ impl EtcdCall {
         &self,
         watch: Watch,
         from_now: bool,
+        stream_bytes: u64,
     ) -> Result<(u64, Result<Subscription, Compacted>), Status> {
         watch.keys.validate().map_err(errors::invalid)?;
         // The watch opens on the local replica as it is, but permissions must be up to date.
@@ -372,6 +381,7 @@ impl EtcdCall {
                 watch,
                 from_now,
                 range_check,
+                stream_bytes,
             })
             .await?;
         Ok((found.revision, found.result))

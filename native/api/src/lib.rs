@@ -317,6 +317,10 @@ impl listener::Protocols for Api {
         etcd::call(Arc::clone(&self.etcd), head, remote, requests)
     }
 
+    fn exclusion(&self) -> tokio::sync::watch::Receiver<bool> {
+        self.groups.node.peers.records.exclusion()
+    }
+
     fn max_calls(&self) -> usize {
         self.etcd.max_streams
     }

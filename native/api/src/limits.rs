@@ -118,7 +118,7 @@ pub(crate) const HTTP_REQUESTS: usize = 1_024;
 /// Concurrent client requests per connection.
 pub(crate) const HTTP_REQUESTS_PER_CONNECTION: usize = HTTP_REQUESTS / 4;
 
-/// Concurrent etcd API calls, including streams.
+/// Concurrent etcd API calls. Endless streams count only if memory is not plentiful when they open.
 pub(crate) const ETCD_CALLS: usize = 65_536;
 
 /// A gRPC message that exceeds `--max-request-bytes` by at most this much is still read, so that it
@@ -158,8 +158,21 @@ pub(crate) const WATCH_BATCH_BYTES: usize = 512 << 10;
 /// because events are read before memory is reserved for them.
 pub(crate) const WATCH_BATCH_EVENTS: usize = 64;
 
-/// The maximum interval between progress notifications on an idle etcd watch that requests them.
+/// The default interval between progress notifications on an idle etcd watch that requests them.
 pub(crate) const ETCD_WATCH_PROGRESS: Duration = Duration::from_secs(10);
+
+/// The bounds of `--watch-progress-notify-interval`. The lower one is etcd's.
+pub(crate) const ETCD_MIN_WATCH_PROGRESS: Duration = Duration::from_millis(100);
+pub(crate) const ETCD_MAX_WATCH_PROGRESS: Duration = Duration::from_secs(365 * 24 * 3_600);
+
+/// The concurrent renewals that a keep-alive stream may always have.
+pub(crate) const RENEWALS_PER_STREAM: usize = 64;
+
+/// The most that it may have. They share quorum rounds, so this many succeed per round trip.
+pub(crate) const MAX_RENEWALS_PER_STREAM: usize = 4_096;
+
+/// The concurrent renewals that all streams together may have beyond [`RENEWALS_PER_STREAM`].
+pub(crate) const SHARED_RENEWALS: usize = 16_384;
 
 /// The maximum size of a JSON request body.
 pub const JSON_BODY_BYTES: usize = 64 << 10;

@@ -6,6 +6,7 @@ pub mod units;
 
 pub use bounds::LimitOptions;
 
+use crate::limits::{ETCD_MAX_WATCH_PROGRESS, ETCD_MIN_WATCH_PROGRESS, ETCD_WATCH_PROGRESS};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use origin::Origin;
@@ -15,6 +16,7 @@ use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::{InvalidName, check_name};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Serves a file of the embedded web UI, given the URL path (such as `/app.js`) and the request
 /// headers. Returns `None` if there is no such file.
@@ -66,8 +68,8 @@ pub struct ApiOptions {
     /// wait [default: 32768, the maximum].
     #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..))]
     pub max_concurrent_streams: Option<u32>,
-    /// Interval between progress notifications for idle etcd watches that request them. Clamped to between
-    /// 100ms and 10s; 0 selects the default [default: 10s].
+    /// Interval between progress notifications for idle etcd watches that request them. At least 100ms,
+    /// and above 10s at most half of --history-seconds; 0 selects the default [default: 10s].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub watch_progress_notify_interval: Option<u64>,
     /// Authentication token TTL [default: 300].
@@ -76,6 +78,22 @@ pub struct ApiOptions {
     /// Resource limits.
     #[command(flatten)]
     pub bounds: LimitOptions,
+}
+
+impl ApiOptions {
+    /// The interval between progress notifications. A client resumes from its last notification, so
+    /// that revision must still be in the history.
+    pub(crate) fn watch_progress(&self) -> Duration {
+        let history = self.bounds.retention().time;
+        let longest = history.map_or(ETCD_MAX_WATCH_PROGRESS, |time| {
+            Duration::from_micros(time.0 / 2)
+        });
+        let longest = longest.clamp(ETCD_WATCH_PROGRESS, ETCD_MAX_WATCH_PROGRESS);
+        match self.watch_progress_notify_interval {
+            None | Some(0) => ETCD_WATCH_PROGRESS,
+            Some(ms) => Duration::from_millis(ms).clamp(ETCD_MIN_WATCH_PROGRESS, longest),
+        }
+    }
 }
 
 /// The identity and addresses of a node, known once it has joined and bound its listeners.
@@ -141,4 +159,33 @@ fn port(text: &str) -> Result<(u16, String), RangePortError> {
     let (port, range) = pair.ok_or(RangePortError::Syntax)?;
     check_name(range)?;
     Ok((port, range.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::{Args, FromArgMatches};
+
+    #[test]
+    fn progress_interval_is_honored_up_to_half_of_the_history() {
+        for (flags, seconds) in [
+            ("", 10),
+            ("--history-seconds=4", 10),
+            ("--watch-progress-notify-interval=2m", 120),
+            ("--watch-progress-notify-interval=10m", 300),
+            (
+                "--watch-progress-notify-interval=10m --history-seconds=0",
+                600,
+            ),
+            (
+                "--watch-progress-notify-interval=10m --history-seconds=4",
+                10,
+            ),
+        ] {
+            let command = ApiOptions::augment_args(clap::Command::new("node").no_binary_name(true));
+            let matches = command.get_matches_from(flags.split_whitespace());
+            let options = ApiOptions::from_arg_matches(&matches).unwrap();
+            assert_eq!(options.watch_progress().as_secs(), seconds, "{flags}");
+        }
+    }
 }

@@ -36,9 +36,10 @@ pub(crate) mod startup;
 mod transaction;
 pub(crate) mod users;
 mod watch;
+pub(crate) mod watch_memory;
 mod write;
 
-pub use cost::{KEY_BYTES, TooExpensive, json_bound, page_bytes};
+pub use cost::{KEY_BYTES, TooExpensive, json_bound, keys_visited, page_bytes, run_read};
 pub use leases::{LeaseIds, LeaseKeys, RenewLease, RevokeLease, random_id};
 pub(crate) use operation::{Confirmation, Context, Internal, Operation, Requester};
 pub use read::{CopyStore, Get, Lookup, Scan, count_keys, read_keys};

@@ -50,3 +50,6 @@ pub const ELECTION_ITEMS: usize = 300;
 
 /// Bytes of events that a watch reads from the store at a time. The last event may exceed it.
 pub(crate) const WATCH_UPDATE_BYTES: usize = 8 << 10;
+
+/// Changes or keys that a watch visits at a time, in some tens of microseconds.
+pub(crate) const WATCH_READ_STEPS: usize = 1_024;

@@ -11,7 +11,6 @@ use raftwerk_disk::flusher::FileChecker;
 use raftwerk_disk::monitor::FileStatus;
 use raftwerk_disk::wal::DirFiles;
 use raftwerk_kv::Store;
-use raftwerk_net::limits::WATCHES;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
@@ -41,7 +40,7 @@ pub struct Progress {
     /// Spares each write the lock on `files`.
     has_lost_files: AtomicBool,
     file_checker: OnceLock<FileChecker<DirFiles>>,
-    watches: OnceLock<Watches>,
+    watches: Watches,
 }
 
 impl Progress {
@@ -218,6 +217,6 @@ impl Progress {
 
     /// The open watches of the group's store.
     pub fn watches(&self) -> &Watches {
-        self.watches.get_or_init(|| Watches::new(WATCHES))
+        &self.watches
     }
 }

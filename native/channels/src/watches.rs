@@ -3,15 +3,16 @@
 //!
 //! The lock is never held while events are read or a store is freed.
 
-use crate::limits::WATCH_UPDATE_BYTES;
+use crate::limits::{WATCH_READ_STEPS, WATCH_UPDATE_BYTES};
 use raftwerk_kv::{Compacted, Keys, Store, Update, Watch};
-use raftwerk_node::watches::OpenWatchError;
+use raftwerk_net::time_slice;
 use raftwerk_node::watches::OpenWatches;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use tokio::sync::Notify;
 
 /// All watches of a group.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Watches(Arc<Mutex<OpenWatches<Arc<Notify>>>>);
 
 /// The reader of one watch. Dropping it ends the watch.
@@ -24,22 +25,10 @@ pub struct Watcher {
 }
 
 impl Watches {
-    /// Creates a registry for at most `limit` watches.
-    #[must_use]
-    pub fn new(limit: usize) -> Watches {
-        Watches(Arc::new(Mutex::new(OpenWatches::new(limit))))
-    }
-
     /// The number of open watches.
     #[must_use]
     pub fn count(&self) -> usize {
         self.lock().keys().len()
-    }
-
-    /// See [`OpenWatches::retained_bytes`].
-    #[must_use]
-    pub fn retained_bytes(&self) -> u64 {
-        self.lock().retained_bytes()
     }
 
     /// The keys of the oldest `limit` watches.
@@ -51,8 +40,8 @@ impl Watches {
     /// Opens a watch on `store`. Called by the event loop.
     ///
     /// # Errors
-    /// See [`OpenWatchError`].
-    pub fn open(&self, watch: Watch, store: &Store) -> Result<Watcher, OpenWatchError> {
+    /// Its start is compacted.
+    pub fn open(&self, watch: Watch, store: &Store) -> Result<Watcher, Compacted> {
         let wake = Arc::default();
         let id = self.lock().open(&watch, store, Arc::clone(&wake))?;
         self.publish(store);
@@ -78,22 +67,27 @@ impl Watches {
 }
 
 impl Watcher {
-    /// Returns the next update without waiting, or `None` if the watch has caught up with this
-    /// node.
+    /// Returns the next update, or `None` if the watch has caught up with this node. It waits only
+    /// for time slices, and loses nothing if it is cancelled.
     ///
     /// # Errors
     /// The next revision is already compacted, because this watcher or this node fell too far
     /// behind.
-    pub fn try_next(&mut self) -> Result<Option<Update>, Compacted> {
+    pub async fn try_next(&mut self) -> Result<Option<Update>, Compacted> {
         loop {
+            time_slice::wait().await;
             // Get the version of the store that holds this watch's next events, and read it without
             // holding the registry's lock.
             let store = self.registry.lock().source(self.id, &mut self.watch);
-            let update = self.watch.read(&store, WATCH_UPDATE_BYTES)?;
+            let read = self
+                .watch
+                .read_within(&store, WATCH_UPDATE_BYTES, WATCH_READ_STEPS)?;
             drop(store);
             // Without an update, `wait` registers this watch to be woken by the next change. It
             // returns false if a newer store has been published since the read, so read again.
-            if update.is_some() || self.registry.lock().wait(self.id, &self.watch) {
+            if let Poll::Ready(update) = read
+                && (update.is_some() || self.registry.lock().wait(self.id, &self.watch))
+            {
                 return Ok(update);
             }
         }
@@ -112,7 +106,7 @@ impl Watcher {
     /// See [`Watcher::try_next`].
     pub async fn next(&mut self) -> Result<Update, Compacted> {
         loop {
-            if let Some(update) = self.try_next()? {
+            if let Some(update) = self.try_next().await? {
                 return Ok(update);
             }
             self.wake.notified().await;
@@ -135,6 +129,13 @@ impl Watcher {
     #[must_use]
     pub fn progress(&self) -> u64 {
         self.watch.progress()
+    }
+
+    /// Whether all events up to `revision` were returned. An idle watch needs no read for this.
+    #[must_use]
+    pub fn has_reached(&self, revision: u64) -> bool {
+        self.progress() >= revision
+            || self.registry.lock().progress(self.id, &self.watch) >= revision
     }
 }
 
@@ -162,12 +163,35 @@ mod tests {
         watches.publish(store);
     }
 
+    /// The filter excludes every change, so the watch must visit them all.
+    #[tokio::test]
+    async fn catching_up_lets_other_tasks_run() {
+        let watches = Watches::default();
+        let mut store = Store::new();
+        let enable_mvcc = Request::from(Command::Compact { revision: 0 });
+        store.apply(1, 0, &enable_mvcc.encode());
+        (0..20_000).for_each(|_| put(&watches, &mut store, "a"));
+        let mut watch = Watch::new(Keys::all(), 1);
+        watch.puts = false;
+        let mut watcher = watches.open(watch, &store).unwrap();
+        let mut turns = 0;
+        let mut read = std::pin::pin!(watcher.try_next());
+        let update = loop {
+            tokio::select! {
+                biased;
+                update = &mut read => break update,
+                () = tokio::task::yield_now() => turns += 1,
+            }
+        };
+        assert_eq!(update, Ok(None));
+        assert!(turns > 1, "{turns}");
+    }
+
     /// Another thread makes each write while the watcher is about to wait. The next write starts
     /// only after the watcher has seen this one, so a lost wakeup makes the test time out.
     #[tokio::test]
     async fn watcher_never_misses_a_wakeup() {
-        let max_watches = 1;
-        let watches = Watches::new(max_watches);
+        let watches = Watches::default();
         let mut store = Store::new();
         // An empty store is at revision 1, so the first write creates revision 2.
         let after_revision = 1;

@@ -19,6 +19,7 @@
 //! | `pace`         | How long to wait for a client that has stalled                    |
 //! | `rejections`   | Counts and logs what the limits reject                            |
 //! | `background`   | Low-priority threads for large messages and slow client work      |
+//! | `time_slice`   | Limits the time that all streams together take from Raft          |
 //! | `open_files`   | Divides the file descriptor limit                                 |
 //! | `shutdown`     | The phases of a graceful shutdown                                 |
 
@@ -40,4 +41,5 @@ pub mod proxy;
 pub mod rejections;
 pub mod request_body;
 pub mod shutdown;
+pub mod time_slice;
 pub mod tls;

@@ -172,7 +172,8 @@ pub const QUEUE_WAIT: Duration = Duration::from_secs(30);
 /// Bytes read and discarded after a body that is too long, so that the client gets the error.
 pub const BODY_DRAIN_BYTES: usize = 8 << 20;
 
-/// The maximum number of watches on a node.
+/// The maximum number of watches on a node whose free memory is unknown. It also limits the
+/// additional connections with streams while memory is not plentiful, and those without streams.
 pub const WATCHES: usize = 16_384;
 
 /// The maximum JSON size of one revision that the CLI reads from a watch.

@@ -27,6 +27,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -45,6 +46,10 @@ pub trait Protocols: Send + Sync {
         remote: &Arc<Remote>,
         requests: Messages,
     ) -> Responses;
+
+    /// True while the node is excluded from its cluster. It then refuses gRPC connections, because
+    /// a balancer keeps choosing any endpoint that completes the HTTP/2 handshake.
+    fn exclusion(&self) -> watch::Receiver<bool>;
 
     /// The maximum number of concurrent calls on one gRPC connection.
     fn max_calls(&self) -> usize;

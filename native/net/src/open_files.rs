@@ -4,7 +4,7 @@
 //! higher hard limit. Descriptors that are not assigned here remain for the WAL, snapshots and peer
 //! connections.
 
-use crate::limits::{CONNECTIONS, CONNECTIONS_RESERVED, OBSERVE_RELAYS, WATCHES};
+use crate::limits::{CONNECTIONS, CONNECTIONS_RESERVED, OBSERVE_RELAYS};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Below this limit, a node can serve only a few clients.
@@ -52,7 +52,7 @@ impl SocketLimits {
         let taken = others.clients + others.reserved + others.relays;
         // Watches get the rest of three quarters of the limit. The last quarter remains for the
         // node itself.
-        let watch_connections = (files / 4 * 3).saturating_sub(taken).min(WATCHES);
+        let watch_connections = (files / 4 * 3).saturating_sub(taken);
         SocketLimits {
             watch_connections,
             ..others
@@ -63,7 +63,7 @@ impl SocketLimits {
     /// connections.
     #[must_use]
     pub fn watches(self) -> usize {
-        (self.watch_connections + self.clients / 2).min(WATCHES)
+        self.watch_connections + self.clients / 2
     }
 
     /// Divides this process's current limit.
@@ -149,8 +149,8 @@ mod tests {
         assert_eq!(SocketLimits::for_file_limit(1_024).clients, 512);
         // With 1,024 files, watches get 64 connections of their own and half of the 512 above.
         let watches =
-            [1_024, 16_384, usize::MAX].map(|files| SocketLimits::for_file_limit(files).watches());
-        assert_eq!(watches, [320, 10_944, WATCHES]);
+            [1_024, 16_384, 1 << 20].map(|files| SocketLimits::for_file_limit(files).watches());
+        assert_eq!(watches, [320, 10_944, 785_088]);
         assert_eq!(
             SocketLimits::for_file_limit(usize::MAX).clients,
             CONNECTIONS

@@ -194,6 +194,13 @@ impl Memory {
         }
     }
 
+    /// Whether memory is measured, and not high. Streams may then exceed the fixed limits on
+    /// connections and calls, so that one node can carry the clients of the whole cluster.
+    #[must_use]
+    pub fn is_plentiful(self) -> bool {
+        self.headroom > 0 && !self.is_high
+    }
+
     pub(crate) fn is_short(self) -> bool {
         self.is_high || self.is_history_at_risk
     }

@@ -68,9 +68,9 @@ limits! {
     Space "space": "rejected a write for lack of space",
         "Run `raftwerk status` to see whether the quota, memory or a disk is full";
     WatchConnections "watch_connections": "rejected a watch, because too many connections carry watches",
-        "Share connections between watches, or raise the open file limit (ulimit -n, LimitNOFILE)";
+        "Share connections between watches, raise the open file limit (ulimit -n, LimitNOFILE), or add memory";
     Watches "watches": "rejected a watch, because too many are open",
-        "Close unused watches, watch prefixes, or spread the watches over more nodes";
+        "Add memory, close unused watches, watch prefixes, or spread the watches over more nodes";
 }
 
 static RECORDS: [Record; LIMITS.len()] = [const { Record::new() }; LIMITS.len()];

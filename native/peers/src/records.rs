@@ -19,6 +19,7 @@ use std::io;
 use std::ops::Deref;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use tokio::sync::watch;
 
 /// The peer metadata in the data directory. The most important is each peer's disk ID
 /// (`peers.json`), a random ID of its data directory. If that ID changes, the peer has lost its
@@ -39,6 +40,7 @@ pub struct PeerRecords {
     admission: Mutex<Admission>,
     /// A copy of [`Admission::is_participating`], so that messages and requests usually need no lock.
     is_participating: AtomicBool,
+    exclusion: watch::Sender<bool>,
     identity: Mutex<Option<Identity>>,
     locations: Mutex<Locations>,
 }
@@ -60,6 +62,7 @@ impl PeerRecords {
             writing_disk_ids: Mutex::default(),
             admission_lock: tokio::sync::Mutex::default(),
             is_participating: AtomicBool::new(admission.is_participating()),
+            exclusion: watch::Sender::new(is_excluded(&admission)),
             admission: Mutex::new(admission),
             identity: Mutex::new(identity),
         })
@@ -92,6 +95,13 @@ impl PeerRecords {
         self.admission().exclusion(data_loss_file)
     }
 
+    /// True while this node is removed, has lost its data or has yielded to another cluster. Unlike
+    /// a node that waits for its peers, it does not expect to serve again.
+    #[must_use]
+    pub fn exclusion(&self) -> watch::Receiver<bool> {
+        self.exclusion.subscribe()
+    }
+
     /// Whether this node is excluded because it has lost its data.
     #[must_use]
     pub fn has_lost_data(&self) -> bool {
@@ -109,6 +119,9 @@ impl PeerRecords {
         published.clone_from(admission);
         self.is_participating
             .store(admission.is_participating(), SeqCst);
+        if *self.exclusion.borrow() != is_excluded(admission) {
+            self.exclusion.send_replace(is_excluded(admission));
+        }
     }
 
     /// Releases the lock of the data directory.
@@ -258,6 +271,10 @@ impl PeerRecords {
     }
 }
 
+fn is_excluded(admission: &Admission) -> bool {
+    admission.is_removed() || admission.has_lost_data()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -329,6 +346,19 @@ mod tests {
         assert_eq!(records.dir.members(), None);
         records.save_membership(&older).unwrap();
         assert_eq!(records.dir.members(), Some(older));
+    }
+
+    #[test]
+    fn exclusion_ends_when_the_removal_is_lifted() {
+        let temp = tempfile::tempdir().unwrap();
+        let records = PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        let exclusion = records.exclusion();
+        let mut admission = Admission::default();
+        for is_removed in [true, false] {
+            admission.set_removed(is_removed);
+            records.publish(&admission);
+            assert_eq!(*exclusion.borrow(), is_removed);
+        }
     }
 
     #[test]

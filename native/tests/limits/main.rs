@@ -8,6 +8,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod fleet;
 #[path = "../launcher/mod.rs"]
 mod launcher;
 mod leaks;

@@ -18,6 +18,7 @@ mod console;
 mod contract;
 mod copies;
 mod discovery;
+mod excluded;
 mod files;
 mod frozen;
 mod gateway;

@@ -1,7 +1,9 @@
 //! A slow node or link is not taken for dead, and does not slow down the rest of the cluster.
 
+use crate::common::grpc::{pb, response};
 use crate::common::{Cluster, TIMEOUT, wait_for};
 use futures_util::future::join_all;
+use prost::Message;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::Severity;
 use rustix::process::Signal;
@@ -237,6 +239,43 @@ async fn pause_of_all_nodes_costs_neither_the_leader_nor_a_lease() {
         .await;
     assert_eq!(attached.status, 200, "{attached:?}");
     assert_eq!(cluster.status(leader).await.term, term);
+}
+
+/// With 64 renewals per round trip, the last of these would wait for over a minute.
+#[tokio::test]
+async fn one_stream_renews_thousands_of_leases_per_round_trip() {
+    let mut cluster = Cluster::new(2, &[["--disk-reserve", "0"], TIMING].concat());
+    let distant = Link {
+        latency: Duration::from_millis(250),
+        ..Link::default()
+    };
+    for id in cluster.ids() {
+        add_proxy(&mut cluster, id, distant).await;
+    }
+    for id in cluster.ids() {
+        cluster.restart(id);
+    }
+    let client = cluster.client(cluster.leader().await);
+    let granted = client
+        .post("/v3/lease/grant", r#"{"ID":7,"TTL":600}"#)
+        .await;
+    assert_eq!(granted.status, 200);
+    let keep_alive = client.try_grpc("etcdserverpb.Lease/LeaseKeepAlive");
+    let (mut requests, mut responses) = keep_alive.await.unwrap();
+    let renewal = pb::LeaseKeepAliveRequest { id: 7 }.encode_to_vec();
+    let send = async {
+        for _ in 0..10_000 {
+            requests.send(&renewal).await;
+        }
+    };
+    let receive = async {
+        for _ in 0..10_000 {
+            let renewed: pb::LeaseKeepAliveResponse = response(&mut responses).await;
+            assert_eq!(renewed.ttl, 600);
+        }
+    };
+    let renewals = tokio::time::timeout(TIMEOUT, futures_util::future::join(send, receive));
+    renewals.await.unwrap();
 }
 
 /// Makes the other nodes reach node `id` through a TCP proxy.

@@ -172,7 +172,7 @@ impl Store {
     }
 
     /// A key as it was at a revision that is not compacted.
-    pub(super) fn get_at(&self, key: &[u8], revision: u64) -> Option<Record> {
+    pub(crate) fn get_at(&self, key: &[u8], revision: u64) -> Option<Record> {
         match (self.keys.get(key), &self.history) {
             (Some(item), _) if item.mod_revision() <= revision => Some(item.clone()),
             (current, HistoryState::Mvcc(versions)) => versions.get(key, current, revision),
@@ -186,7 +186,7 @@ impl Store {
     }
 
     /// The indexes of an interval's rows in the key table.
-    pub(super) fn row_indexes(&self, keys: &Keys) -> std::ops::Range<usize> {
+    pub(crate) fn row_indexes(&self, keys: &Keys) -> std::ops::Range<usize> {
         let found = self.keys.search(keys.first());
         let (Ok(first) | Err(first)) = found;
         let end = match keys {
@@ -217,10 +217,10 @@ impl Store {
         // version. No key is in both groups.
         let unbookmarked =
             current.filter_map(move |item| versions.get_unless_bookmarked(item, revision));
-        let bookmarked = versions.bookmarked_at(keys, revision);
+        let bookmarked = versions.bookmarked_at(keys, revision, descending);
         Box::new(Merged {
             left: in_direction(unbookmarked, descending).peekable(),
-            right: in_direction(bookmarked, descending).peekable(),
+            right: (Box::new(bookmarked) as Items).peekable(),
             descending,
         })
     }
@@ -268,7 +268,7 @@ impl Store {
     /// There are two ways to count the keys that an interval had at `revision`: look up each key's
     /// version at that revision, or undo all changes since. Returns whether the first is cheaper.
     fn is_interval_scan_cheaper(&self, versions: &Versions, keys: &Keys, revision: u64) -> bool {
-        let max_keys = self.items(keys).len() + versions.bookmarked_at(keys, revision).max_steps();
+        let max_keys = self.items(keys).len() + versions.bookmark_indexes(keys).len();
         // Costs are measured in changes. Looking up one key takes as long as undoing several.
         let interval_cost = CHANGES_PER_KEY * max_keys;
         let since = versions.after(revision);

@@ -12,7 +12,7 @@ impl Store {
         let keys = match (&range.keys, &self.history) {
             (Keys::One(_), _) => 1,
             (keys, HistoryState::Mvcc(versions)) if range.is_historical() => {
-                self.items(keys).len() + versions.bookmarked_at(keys, range.revision).max_steps()
+                self.items(keys).len() + versions.bookmark_indexes(keys).len()
             }
             (keys, _) => self.items(keys).len(),
         };

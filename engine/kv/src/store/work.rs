@@ -122,12 +122,8 @@ impl Store {
     fn max_past_keys_in(&self, keys: &Keys) -> u64 {
         match &self.history {
             HistoryState::Recent(_) => 0,
-            // Every deleted key has an entry (a bookmark) in the history's index. The number of
-            // entries in the interval is the same for any revision.
-            HistoryState::Mvcc(versions) => {
-                let any_revision = 0;
-                versions.bookmarked_at(keys, any_revision).max_steps() as u64
-            }
+            // Every deleted key has an entry (a bookmark) in the history's index.
+            HistoryState::Mvcc(versions) => versions.bookmark_indexes(keys).len() as u64,
         }
     }
 

@@ -2,13 +2,18 @@
 
 use super::{Event, Update, Watch};
 use crate::history::Change;
-use crate::range::Keys;
+use crate::range::{Keys, Range};
 use crate::store::Store;
+use std::task::Poll;
+
+/// The steps per watched key in which a resumed watch looks for its next event. They suffice unless
+/// a filter excludes many changes, or the event's revision is large.
+const PEEK_STEPS_PER_KEY: usize = 64;
 
 impl Watch {
     /// Continues a watch whose start is compacted: moves it past the compacted revisions, up to its
     /// next event. Returns `None` if that could skip an event. Takes time linear in the watched
-    /// keys and the history.
+    /// keys, including those that the history keeps as deleted.
     ///
     /// etcd's Go client resumes *at* the revision at which its watch was created, so that first
     /// revision may have events. They are rebuilt, and read in key order. As at etcd's compaction
@@ -65,8 +70,16 @@ impl Watch {
         // Peek at the next event, and advance to just before it. If the watch stayed at the
         // compaction revision, another compaction could cancel it before its first read.
         let max_bytes = 0;
-        let next = self.clone().read(store, max_bytes).ok()?;
-        self.skip_to(next.map_or(store.revision(), |next| next.revision - 1));
+        let watched_keys = store.keys_read(&Range {
+            revision: compacted,
+            ..Range::of(self.keys.clone())
+        });
+        let steps = PEEK_STEPS_PER_KEY.saturating_mul(watched_keys + 16);
+        let mut peek = self.clone();
+        match peek.read_within(store, max_bytes, steps).ok()? {
+            Poll::Ready(Some(next)) => self.skip_to(next.revision - 1),
+            _ => self.skip_to(peek.progress()),
+        }
         // `read_rebuilt` pops from the end, so descending order delivers the keys in ascending
         // order.
         changes.sort_by(|a, b| b.key().cmp(a.key()));

@@ -3,11 +3,12 @@
 use crate::{ExpectedItem, Log, NO_LIMIT, ONE_EVENT, bytes, item, snapshot_version};
 use proptest::prelude::*;
 use raftwerk_kv::{
-    Change, Command, CommandResult, Compacted, KeyValue, Keys, LEASE_LOG_VERSION,
+    Change, Command, CommandResult, Compacted, Event, KeyValue, Keys, LEASE_LOG_VERSION,
     MAX_MIGRATED_INTERVALS, MIGRATED_VERSION, MigrationStep, Operation, Put, Range, Request, Store,
     StoreError, Transaction, Watch, Watchers,
 };
 use std::collections::BTreeMap;
+use std::task::Poll;
 
 /// The keys are single letters.
 const LETTERS: std::ops::Range<u8> = b'a'..b'g';
@@ -88,15 +89,18 @@ enum Action {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Action>> {
+    prop::collection::vec(action(), 0..24)
+}
+
+fn action() -> impl Strategy<Value = Action> {
     let keys = || (LETTERS, 1..3_u8).prop_map(|(first, length)| between(first, first + length));
-    let step = prop_oneof![
+    prop_oneof![
         6 => prop::collection::btree_map(LETTERS, prop::bool::weighted(0.7), 1..4).prop_map(Action::Write),
         1 => (0..12_u64).prop_map(Action::Compact),
         1 => keys().prop_map(Action::MigrateOut),
         1 => keys().prop_map(Action::Abort),
         1 => (keys(), 2..30_u64).prop_map(|(keys, revision)| Action::Receive(keys, revision)),
-    ];
-    prop::collection::vec(step, 0..24)
+    ]
 }
 
 /// A reference model that keeps every state, change and migration.
@@ -244,6 +248,115 @@ proptest! {
     }
 }
 
+/// What happens between two reads of the watches.
+#[derive(Clone, Debug)]
+enum Traffic {
+    Action(Action),
+    /// This many revisions that put the key, enough for several bookmarks.
+    Versions(u8, usize),
+    /// One revision that deletes and puts these keys, among this many others.
+    Crowd(BTreeMap<u8, bool>, u8),
+}
+
+fn traffic() -> impl Strategy<Value = Vec<Traffic>> {
+    let keys = prop::collection::btree_map(LETTERS, any::<bool>(), 0..3);
+    let traffic = prop_oneof![
+        3 => action().prop_map(Traffic::Action),
+        1 => (LETTERS, 1..40_usize).prop_map(|(key, count)| Traffic::Versions(key, count)),
+        3 => (keys, 0..90_u8).prop_map(|(keys, others)| Traffic::Crowd(keys, others)),
+    ];
+    prop::collection::vec(traffic, 0..24)
+}
+
+/// The events of `watch` after `after`, by a plain scan of all changes.
+fn plain_scan(store: &Store, changes: &[Change], watch: &Watch, after: u64) -> Vec<Event> {
+    let wanted = changes.iter().filter(|change| {
+        let is_put = matches!(change, Change::Put(_));
+        change.revision() > after
+            && watch.keys.contains(change.key())
+            && if is_put { watch.puts } else { watch.deletes }
+    });
+    let event = |change: &Change| {
+        let before = store.read(&Range {
+            revision: change.revision() - 1,
+            ..Range::of(Keys::One(change.key().clone()))
+        });
+        let previous = before.ok().and_then(|mut found| found.items.pop());
+        Event {
+            change: change.clone(),
+            previous: previous.filter(|_| watch.previous),
+        }
+    };
+    wanted.map(event).collect()
+}
+
+/// Reads once, and returns whether the watch has caught up.
+fn read_some(
+    watch: &mut Watch,
+    store: &Store,
+    (max_bytes, steps): (usize, usize),
+    events: &mut Vec<Event>,
+) -> Result<bool, Compacted> {
+    match watch.read_within(store, max_bytes, steps)? {
+        Poll::Ready(None) => return Ok(true),
+        Poll::Ready(Some(update)) => events.extend(update.events),
+        Poll::Pending => {}
+    }
+    Ok(false)
+}
+
+proptest! {
+    /// Watches that search and pause get the events of a plain scan. Some start when the history is
+    /// complete, and others read a little after each change of the store.
+    #[test]
+    fn searching_watch_matches_plain_scan(
+        traffic in traffic(),
+        (puts, deletes, previous) in any::<(bool, bool, bool)>(),
+        limits in (prop_oneof![Just(ONE_EVENT), Just(NO_LIMIT)], 1..200_usize),
+    ) {
+        let mut log = Log::default();
+        let mut model = Model::default();
+        log.submit_as(MIGRATED_VERSION, Command::delete("none"));
+        let watch = |keys: &Keys, after| {
+            let mut watch = Watch::new(keys.clone(), after);
+            (watch.puts, watch.deletes, watch.previous) = (puts, deletes, previous);
+            watch
+        };
+        let intervals = LETTERS.flat_map(|first| [Keys::One([first].into()), between(first, first + 2)]);
+        let intervals = Vec::from_iter(intervals);
+        let mut slow = Vec::from_iter(intervals.iter().map(|keys| (watch(keys, 1), Vec::new())));
+        for step in traffic {
+            let actions = match step {
+                Traffic::Action(action) => vec![action],
+                Traffic::Versions(key, count) => vec![Action::Write([(key, true)].into()); count],
+                Traffic::Crowd(mut keys, others) => {
+                    // The other keys lie on both sides of the letters.
+                    keys.extend((0..others).map(|other| (other + other % 2 * 128, true)));
+                    vec![Action::Write(keys)]
+                }
+            };
+            actions.into_iter().for_each(|action| model.apply(&mut log, action));
+            slow.retain_mut(|(watch, events)| read_some(watch, &log.store, limits, events).is_ok());
+        }
+        let store = &log.store;
+        for (mut watch, mut events) in slow {
+            while !read_some(&mut watch, store, limits, &mut events).unwrap() {}
+            // The earlier reads saw previous versions that may be compacted by now.
+            let changes = |events: Vec<Event>| Vec::from_iter(events.into_iter().map(|event| event.change));
+            prop_assert_eq!(changes(events), changes(plain_scan(store, &model.changes, &watch, 1)));
+        }
+        for keys in &intervals {
+            let oldest = store.compacted_revision_of(keys);
+            for after in (oldest..store.revision()).step_by(5) {
+                let mut watch = watch(keys, after);
+                let mut events = Vec::new();
+                while !read_some(&mut watch, store, limits, &mut events).unwrap() {}
+                prop_assert_eq!(events, plain_scan(store, &model.changes, &watch, after));
+            }
+        }
+    }
+}
+
 /// A migration in request format 7 compacts the history of every key. In format 8 it compacts only
 /// the history of the keys that it moves.
 #[test]
@@ -303,7 +416,7 @@ fn idle_watch_of_migrated_keys_is_cancelled() {
     watchers.wait(watch_id, &watch);
     log.migrate_out(MIGRATED_VERSION, between(b'm', b't'));
     watchers.observe(&log.store);
-    assert!(watchers.take_due().contains(&watch_id));
+    assert!(watchers.take_due(NO_LIMIT).contains(&watch_id));
     watchers.resume(watch_id, &mut watch);
     assert!(watch.read(&log.store, ONE_EVENT).is_err());
 }

@@ -5,6 +5,7 @@ use proptest::test_runner::RngSeed;
 use raftwerk_kv::{
     Change, Command, Compacted, Event, Keys, Operation, Put, Store, Transaction, Watch, Watchers,
 };
+use std::task::Poll;
 
 use crate::generators::keys;
 use crate::model::{Model, run};
@@ -174,7 +175,7 @@ proptest! {
                 let store = if reads_stale_copy { &before } else { &replica };
                 readers[reader].step(&mut watchers, store, limit);
             }
-            for id in watchers.take_due() {
+            for id in watchers.take_due(usize::MAX) {
                 readers[id as usize].asleep = false;
             }
             prop_assert_eq!(watchers.idle_count(), readers.iter().filter(|reader| reader.asleep).count());
@@ -214,7 +215,7 @@ fn compaction_cancels_slow_but_not_idle_watch() {
     ] {
         log.submit(command);
         watchers.observe(&log.store);
-        assert!(watchers.take_due().into_iter().eq(woken_watch));
+        assert!(watchers.take_due(usize::MAX).into_iter().eq(woken_watch));
     }
     watchers.resume(slow_id, &mut slow);
     watchers.resume(idle_id, &mut idle);
@@ -255,4 +256,55 @@ fn watch_survives_enabling_mvcc() {
         next(&log),
         Change::Put(item("a", "2").created_at(2).modified_at(3).with_version(2))
     );
+}
+
+/// The reads of 100 steps that a watch from revision 1 needs to catch up, and its events.
+fn reads_to_catch_up(store: &Store, keys: Keys) -> (usize, usize) {
+    let mut watch = Watch::new(keys, 1);
+    let mut events = 0;
+    for reads in 1.. {
+        match watch
+            .read_within(store, usize::MAX, 100)
+            .expect("nothing is compacted")
+        {
+            Poll::Ready(None) => return (reads, events),
+            Poll::Ready(Some(update)) => events += update.events.len(),
+            Poll::Pending => {}
+        }
+    }
+    unreachable!()
+}
+
+/// The watched keys change only after many others, which are then all deleted at once.
+#[test]
+fn unrelated_changes_do_not_make_a_watch_dearer() {
+    let cost = |unrelated: usize| {
+        let mut log = Log::default();
+        log.submit(Command::Compact { revision: 0 });
+        for key in 0..unrelated {
+            log.put(&format!("busy/{key}"), "");
+        }
+        for key in 0..300 {
+            log.put(&format!("quiet/{key}"), "");
+        }
+        let delete = Operation::Delete {
+            keys: Keys::prefix(b"busy/"),
+            previous: false,
+        };
+        log.submit(Command::Transaction(Transaction {
+            success: vec![delete],
+            ..Transaction::default()
+        }));
+        let one = |key: &str| Keys::One(key.as_bytes().into());
+        [
+            one("absent"),
+            one("quiet/7"),
+            one("busy/7"),
+            Keys::prefix(b"quiet/"),
+        ]
+        .map(|keys| reads_to_catch_up(&log.store, keys))
+    };
+    let with_few = cost(2_000);
+    assert_eq!(with_few.map(|(_, events)| events), [0, 1, 2, 300]);
+    assert_eq!(cost(20_000), with_few);
 }

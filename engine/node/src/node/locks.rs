@@ -164,7 +164,8 @@ impl<C: Caller> Node<C> {
             let store = replica.expect("stopping a replica wakes its calls").store();
             waiters.revision = store.revision();
             waiters.watchers.observe(store);
-            due.extend(waiters.watchers.take_due().into_iter().map(call_of_watch));
+            let watches = waiters.watchers.take_due(usize::MAX);
+            due.extend(watches.into_iter().map(call_of_watch));
         }
         // Both watches of a call may be due.
         due.dedup();

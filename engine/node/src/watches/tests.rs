@@ -30,7 +30,7 @@ impl Watcher {
 }
 
 /// Opens a watch, whose reader is the number of watches that were open before.
-fn open(watches: &mut Watches, watch: Watch, store: &Store) -> Result<Watcher, OpenWatchError> {
+fn open(watches: &mut Watches, watch: Watch, store: &Store) -> Result<Watcher, Compacted> {
     let reader = watches.keys().len();
     let id = watches.open(&watch, store, reader)?;
     watches.publish(store);
@@ -77,8 +77,7 @@ fn with_previous(after: u64) -> Watch {
 
 /// A watch that had caught up at revision 2, and has not read since the store was compacted at 4.
 fn watch_behind_compaction() -> (Watches, Store, Watcher) {
-    let max_watches = 2;
-    let mut watches = Watches::new(max_watches);
+    let mut watches = Watches::default();
     let mut store = Store::new();
     let first = [ENABLE_VERSIONS, Command::put("a", "")];
     apply_and_publish(&mut watches, &mut store, first);
@@ -112,8 +111,7 @@ fn caught_up_watch_survives_compaction() {
 /// the limit grows by the size of the removed history, so the watch still gets the value.
 #[test]
 fn large_revision_extends_the_grace_period() {
-    let max_watches = 1;
-    let mut watches = Watches::new(max_watches);
+    let mut watches = Watches::default();
     let mut store = Store::new();
     let large = Command::put("a", vec![0; 1 << 20]);
     let first = [ENABLE_VERSIONS, large.clone()];
@@ -170,7 +168,7 @@ fn stalled_reader_loses_its_store_copy() {
         },
         |watches, snapshot| {
             // The store advances without these watches seeing the entry, as with a snapshot.
-            put(&mut Watches::new(0), snapshot, "a");
+            put(&mut Watches::default(), snapshot, "a");
             watches.publish(snapshot);
         },
     ];
@@ -186,7 +184,7 @@ fn stalled_reader_loses_its_store_copy() {
 /// unwoken.
 #[test]
 fn a_write_wakes_one_of_ten_thousand() {
-    let mut watches = Watches::new(10_000);
+    let mut watches = Watches::default();
     let mut store = Store::new();
     let watch = |n| Watch::new(Keys::prefix(format!("{n}/").as_bytes()), 1);
     let watchers = (0..10_000).map(|n| open(&mut watches, watch(n), &store).unwrap());
@@ -196,8 +194,6 @@ fn a_write_wakes_one_of_ten_thousand() {
             .iter_mut()
             .all(|watcher| watcher.try_next(&mut watches) == Ok(None))
     );
-    let error = open(&mut watches, watch(0), &store).err();
-    assert_eq!(error, Some(OpenWatchError::TooMany(10_000)));
     let woken = put(&mut watches, &mut store, "77/a");
     assert_eq!(woken, [77]);
     assert_eq!(
@@ -239,4 +235,33 @@ fn a_write_wakes_one_of_ten_thousand() {
         .iter_mut()
         .for_each(|watcher| watches.close(watcher.id, &mut watcher.watch));
     assert_eq!((watches.keys().len(), watches.waiting.idle_count()), (0, 0));
+}
+
+/// A write to a key with more watches than one publication may wake.
+#[test]
+fn many_watches_of_one_key_are_woken_in_batches() {
+    let mut watches = Watches::default();
+    let mut store = Store::new();
+    let count = 2 * MAX_WOKEN_AT_ONCE + 1;
+    let mut watchers = Vec::new();
+    for _ in 0..count {
+        let mut watcher = open(&mut watches, Watch::new(Keys::prefix(b"a"), 1), &store).unwrap();
+        assert_eq!(watcher.try_next(&mut watches), Ok(None));
+        watchers.push(watcher);
+    }
+    put(&mut watches, &mut store, "other");
+    let last = &watchers[count - 1];
+    assert_eq!(watches.progress(last.id, &last.watch), 2);
+
+    let mut woken = put(&mut watches, &mut store, "a");
+    assert_eq!(woken.len(), MAX_WOKEN_AT_ONCE);
+    // A watch that is not woken yet must not report progress beyond its event.
+    assert_eq!(watches.progress(last.id, &last.watch), 2);
+    while watches.has_readers_to_wake() {
+        woken.extend(watches.publish(&store).wake);
+    }
+    assert_eq!(woken.len(), count);
+    for watcher in &mut watchers {
+        assert_eq!(watcher.try_next(&mut watches).unwrap().unwrap().revision, 3);
+    }
 }

@@ -25,7 +25,7 @@ use raftwerk_net::background;
 use raftwerk_net::budget::{OUTBOUND, Reservation, delivery, share};
 use raftwerk_net::grpc::{CallHeaders, Code, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::http2::Duplex;
-use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::limits::{BUDGET_SMALL, GRPC_STREAMS};
 use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -265,7 +265,11 @@ fn responses(call: EtcdCall, requests: Messages, hangup: Option<Hangup>) -> Resp
         let permit = Arc::clone(&call.etcd.gateway_streams).acquire_owned();
         let capacity = Arc::clone(&call.group.node.permits.capacity);
         let permit = std::pin::pin!(capacity.connections.wait_for(permit));
-        let permit = deadline::before(call.head.deadline, permit).await;
+        // A limit that the operator has lowered applies to every call.
+        let permit = match call.etcd.max_streams < GRPC_STREAMS || call.needs_permit() {
+            true => deadline::before(call.head.deadline, permit).await,
+            false => None,
+        };
         methods::run(call, requests).inspect(move |_| {
             // Capturing the permit holds it until the response stream is dropped.
             let _held = &permit;

@@ -4,20 +4,19 @@ use super::errors::{EtcdError, NO_LEADER, UNEXPECTED_RESULT};
 use super::methods::Requests;
 use super::{EtcdCall, pb};
 use crate::etcd::errors::rejected;
+use crate::limits::{MAX_RENEWALS_PER_STREAM, RENEWALS_PER_STREAM};
 use crate::service::group::{GroupHandle, Served};
-use crate::service::{LeaseIds, LeaseKeys, Lookup, RenewLease, RevokeLease, random_id};
+use crate::service::{LeaseIds, LeaseKeys, Lookup, RenewLease, RevokeLease, random_id, run_read};
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt};
+use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_kv::{Command, CommandResult, Lease, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
 use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The minimum TTL in seconds, as in etcd. It outlasts an election.
 const MIN_TTL: i64 = 2;
-
-/// The maximum number of concurrent keep-alives per stream. They can share one quorum round.
-const MAX_CONCURRENT_RENEWALS: usize = 64;
 
 pub async fn grant(
     call: EtcdCall,
@@ -60,8 +59,30 @@ pub fn keep_alive(
     call: EtcdCall,
     requests: Requests<pb::LeaseKeepAliveRequest>,
 ) -> impl Stream<Item = Result<pb::LeaseKeepAliveResponse, Status>> {
-    let renew = move |request| renew(call.clone(), request);
-    requests.map(renew).buffered(MAX_CONCURRENT_RENEWALS)
+    let own_permits = Arc::new(Semaphore::new(RENEWALS_PER_STREAM));
+    let admit = move |request| {
+        let call = call.clone();
+        let own_permits = Arc::clone(&own_permits);
+        async move {
+            let permit = renewal_permit(own_permits, &call.group.node.permits.renewals).await;
+            renew(call, request).inspect(|_| drop(permit))
+        }
+    };
+    requests.then(admit).buffered(MAX_RENEWALS_PER_STREAM)
+}
+
+/// Takes one of a stream's own permits, or else a shared one. If neither is free, waits for its own.
+async fn renewal_permit(
+    own: Arc<Semaphore>,
+    shared: &Arc<Semaphore>,
+) -> Option<OwnedSemaphorePermit> {
+    let free = [&own, shared]
+        .into_iter()
+        .find_map(|permits| Arc::clone(permits).try_acquire_owned().ok());
+    match free {
+        None => own.acquire_owned().await.ok(),
+        permit => permit,
+    }
 }
 
 async fn renew(
@@ -149,12 +170,11 @@ pub async fn list(
     _: pb::LeaseLeasesRequest,
 ) -> Result<pb::LeaseLeasesResponse, Status> {
     let store = call.submit(&LeaseIds).await?;
-    let leases = store.leases().map(|lease| pb::LeaseStatus { id: lease.id });
-    let response = pb::LeaseLeasesResponse {
-        header: call.header(store.revision()),
-        leases: leases.collect(),
-    };
-    Ok(response)
+    let rows = store.lease_rows();
+    let header = call.header(store.revision());
+    let list = move || Vec::from_iter(store.leases().map(|lease| pb::LeaseStatus { id: lease.id }));
+    let leases = run_read(rows, list).await?;
+    Ok(pb::LeaseLeasesResponse { header, leases })
 }
 
 /// The remaining TTL of a lease, if it exists.

@@ -10,6 +10,7 @@ use super::proto::v3electionpb::{
 use super::proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use super::{EtcdCall, kv, pb, responses};
 use crate::service::WatchError;
+use crate::service::watch_memory::STREAM_BYTES;
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use raftwerk_kv::{Change, Command, KeyValue, Keys, Watch};
@@ -160,7 +161,11 @@ async fn transact(call: &EtcdCall, command: Command) -> Result<pb::TxnResponse, 
 /// Waits for the first change after a revision. Returns `None` if that revision is compacted.
 async fn next_change(call: &EtcdCall, keys: Keys, after: u64) -> Result<Option<Change>, Status> {
     let (_, Ok(mut subscription)) = call
-        .watch(Watch::new(keys, after), /* from_now */ false)
+        .watch(
+            Watch::new(keys, after),
+            /* from_now */ false,
+            STREAM_BYTES,
+        )
         .await?
     else {
         return Ok(None);

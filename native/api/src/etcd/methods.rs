@@ -164,7 +164,11 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         return reject(Code::Unimplemented.with_message(format!("unknown method {path}")));
     };
     let main = Arc::clone(&call.etcd.groups.main);
-    let permit = Arc::clone(&main.node.permits.etcd_calls).try_acquire_owned();
+    let calls = &main.node.permits.etcd_calls;
+    let permit = call
+        .needs_permit()
+        .then(|| Arc::clone(calls).try_acquire_owned())
+        .transpose();
     let deadline = call.head.deadline;
     // Latency is recorded only for key and lease calls, and only at the client's node.
     let is_timed = method.gateway.starts_with("kv/")
@@ -205,7 +209,7 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         path: method.path,
         code: Some(Code::Canceled),
         started,
-        _permit: permit.ok(),
+        _permit: permit.ok().flatten(),
     });
     // The account tracks the memory that the handler reserves for its responses.
     let mut account = Account::default();
@@ -333,7 +337,7 @@ where
 }
 
 /// Ends a long-running call when its client should use another node: this node or its replica is
-/// stopping, or the client requires a leader and there is none.
+/// stopping, the node is excluded from its cluster, or the client requires a leader and there is none.
 pub fn interruptible(call: EtcdCall, responses: Responses) -> Responses {
     let end = async move {
         let closed = async {
@@ -345,6 +349,7 @@ pub fn interruptible(call: EtcdCall, responses: Responses) -> Responses {
         };
         tokio::select! {
             () = closed => STOPPED,
+            () = call.group.node.excluded() => STOPPED,
             // Clients reconnect after this status, and their new call bypasses the replica.
             () = call.required_group().cut_off() => STOPPED,
             () = leaderless(&call), if call.head.needs_leader => NO_LEADER,

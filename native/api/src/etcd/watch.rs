@@ -4,27 +4,26 @@
 //! with events are served round-robin.
 
 use super::encode::Shared;
-use super::errors::{COMPACTED, STOPPED};
+use super::errors::{BUSY, COMPACTED, STOPPED};
 use super::methods::Requests;
 use super::pb::watch_create_request::FilterType;
 use super::pb::watch_request::RequestUnion;
 use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use super::proto::mvccpb;
 use super::{EtcdCall, requests, responses};
-use crate::limits::ETCD_WATCH_PROGRESS;
-use crate::service::{Requester, Subscription, WatchError};
+use crate::service::watch_memory::STREAM_BYTES;
+use crate::service::{Requester, Subscription, WatchError, keys_visited, run_read};
 use futures_util::future::{BoxFuture, Fuse, FusedFuture};
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
 use prost::Message;
-use raftwerk_kv::{Compacted, Keys, Watch};
-use raftwerk_net::background;
+use raftwerk_kv::{Compacted, Keys, Range, Watch};
 use raftwerk_net::grpc::{Code, Status};
+use raftwerk_net::time_slice;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -35,9 +34,6 @@ const NO_WATCH: i64 = -1;
 /// the attempts to get there. After that the request is dropped, and the client asks again.
 const PROGRESS_ATTEMPTS: u8 = 8;
 
-/// etcd's lower bound for `--watch-progress-notify-interval`.
-const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-
 /// Before a watch is created, a linearizable read of the `main` group updates the permissions.
 /// Requests that arrive together share that read, up to this number and total size.
 const REQUESTS_PER_SYNC: usize = 256;
@@ -45,6 +41,9 @@ const BYTES_PER_SYNC: usize = 64 << 10;
 
 /// The timer ticks twice per progress interval, so a watch is idle after this many ticks.
 const TICKS_PER_PROGRESS: u8 = 2;
+
+/// A loop over all watches of a stream checks its time slice after this many.
+const WATCHES_PER_STEP: usize = 256;
 
 /// The watches of one stream.
 struct WatchStream {
@@ -70,6 +69,10 @@ struct WatchStream {
     /// The attempts left for the pending progress request, or 0 if there is none.
     progress_attempts_left: u8,
     timer: Interval,
+    /// Whether any watch has requested progress notifications. Otherwise the timer is not needed.
+    has_progress_watches: bool,
+    /// The watches that started after the store's revision, as (`after`, ID).
+    future_starts: BTreeSet<(u64, i64)>,
     /// Completes when the node or replica shuts down.
     closed: Fuse<BoxFuture<'static, ()>>,
     /// Reports changes of the range map. A new range may take the keys of a watch, and no event
@@ -97,12 +100,7 @@ pub fn watch(
     requests: Requests<WatchRequest>,
 ) -> impl Stream<Item = Result<Shared<WatchResponse>, Status>> {
     let group = Arc::clone(&call.group);
-    let interval = group
-        .node
-        .watch_progress_ms
-        .map_or(ETCD_WATCH_PROGRESS, Duration::from_millis);
-    let tick =
-        interval.clamp(MIN_PROGRESS_INTERVAL, ETCD_WATCH_PROGRESS) / u32::from(TICKS_PER_PROGRESS);
+    let tick = group.node.watch_progress / u32::from(TICKS_PER_PROGRESS);
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let watches = Box::new(WatchStream {
@@ -120,6 +118,8 @@ pub fn watch(
         highest_revision: 0,
         progress_attempts_left: 0,
         timer,
+        has_progress_watches: false,
+        future_starts: BTreeSet::new(),
         closed: async move { group.closed().await }.boxed().fuse(),
     });
     stream::unfold(watches, async |mut watches| {
@@ -171,18 +171,18 @@ impl WatchStream {
                     None
                 }
                 Ok(()) = self.settings.changed() => {
-                    self.wake_migrated();
+                    self.wake_migrated().await;
                     None
                 }
-                _ = self.timer.tick() => {
-                    self.tick();
+                _ = self.timer.tick(), if self.has_progress_watches => {
+                    self.tick().await;
                     None
                 }
                 // Poll the next watch that is due. When none is left, try to answer the pending
                 // progress request. `consume_budget` lets other tasks run now and then.
                 () = tokio::task::consume_budget(), if self.has_work() => match self.due.pop_front() {
                     Some(id) => self.events(id).await?,
-                    None => self.progress(),
+                    None => self.progress().await,
                 }
             };
         }
@@ -236,7 +236,7 @@ impl WatchStream {
                 return self.create(request).await.map(Some);
             }
             Some(RequestUnion::CancelRequest(request)) => {
-                let ended = self.watches.remove(&request.watch_id);
+                let ended = self.remove(request.watch_id);
                 return Ok(ended.map(|_| WatchResponse {
                     canceled: true,
                     ..self.response(request.watch_id)
@@ -246,7 +246,11 @@ impl WatchStream {
                 let now = self.call.stale_store().await?.revision();
                 // Ignore the request if any watch starts at a future revision. Otherwise `progress`
                 // responds to it, once all watches have caught up.
-                if self.watches.values().all(|watch| watch.after <= now) {
+                if self
+                    .future_starts
+                    .last()
+                    .is_none_or(|(after, _)| *after <= now)
+                {
                     self.highest_revision = self.highest_revision.max(now);
                     self.progress_attempts_left = PROGRESS_ATTEMPTS;
                 }
@@ -286,17 +290,31 @@ impl WatchStream {
         }
         // A start revision of 0 asks for new events only.
         let from_now = start == 0;
-        let mut opened = self.call.watch(watch.clone(), from_now).await;
+        let stream_bytes = if self.watches.is_empty() {
+            STREAM_BYTES
+        } else {
+            0
+        };
+        let mut opened = self.call.watch(watch.clone(), from_now, stream_bytes).await;
         // If automatic compaction has discarded the start revision, try to start after the
         // compaction, which is possible if no event is lost.
         let is_compacted = matches!(opened, Ok((_, Err(Compacted { .. }))));
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
-            opened = self.call.watch(watch, /* from_now */ false).await;
+            opened = self
+                .call
+                .watch(watch, /* from_now */ false, stream_bytes)
+                .await;
         }
         let (revision, subscription) = match opened {
             Ok(opened) => opened,
             // A temporary failure ends the whole stream, so that the client reconnects and retries.
             Err(status) if status.code == Code::Unavailable => return Err(status),
+            // A client never resumes a cancelled watch. This one may have just moved here, and
+            // another member may have the capacity.
+            Err(status) if status == BUSY && !from_now && self.has_other_member() => {
+                let code = Code::Unavailable;
+                return Err(Status { code, ..status });
+            }
             Err(status) => return Ok(self.rejection(&reason(status))),
         };
         let id = match request.watch_id {
@@ -322,6 +340,10 @@ impl WatchStream {
                 // before handling the next request. Otherwise a client could pile up memory by
                 // creating many such watches.
                 self.priority_watch = is_compacted.then_some(id);
+                self.has_progress_watches |= watch.wants_progress;
+                if after > revision {
+                    self.future_starts.insert((after, id));
+                }
                 self.watches.insert(id, watch);
                 self.schedule(id);
             }
@@ -331,6 +353,20 @@ impl WatchStream {
             created: true,
             ..self.response_at(id, revision)
         })
+    }
+
+    fn has_other_member(&self) -> bool {
+        let node = &self.call.group.node;
+        node.peers
+            .links
+            .ids()
+            .any(|peer| node.is_connected_to(peer))
+    }
+
+    fn remove(&mut self, id: i64) -> Option<OpenWatch> {
+        let watch = self.watches.remove(&id)?;
+        self.future_starts.remove(&(watch.after, id));
+        Some(watch)
     }
 
     fn free_id(&mut self) -> i64 {
@@ -349,31 +385,38 @@ impl WatchStream {
         }
     }
 
+    /// Schedules the watches for which `is_due` returns true. Returns whether there were any.
+    async fn schedule_where(&mut self, mut is_due: impl FnMut(&mut OpenWatch) -> bool) -> bool {
+        let mut has_any = false;
+        for (position, (id, watch)) in self.watches.iter_mut().enumerate() {
+            if position % WATCHES_PER_STEP == 0 {
+                time_slice::wait().await;
+            }
+            if is_due(watch) {
+                has_any = true;
+                if !std::mem::replace(&mut watch.is_due, true) {
+                    self.due.push_back(*id);
+                }
+            }
+        }
+        has_any
+    }
+
     /// Wakes the watches whose keys this replica no longer serves, so that they end.
-    fn wake_migrated(&mut self) {
-        let migrated = self
-            .watches
-            .iter()
-            .filter(|(_, watch)| watch.subscription.has_lost_keys());
-        let migrated: Vec<i64> = migrated.map(|(id, _)| *id).collect();
-        migrated.into_iter().for_each(|id| self.schedule(id));
+    async fn wake_migrated(&mut self) {
+        self.schedule_where(|watch| watch.subscription.has_lost_keys())
+            .await;
     }
 
     /// Schedules a progress notification for each idle watch that requested them. Other watches get
     /// none: Go's client passes every response to the application, which may expect it to have an
     /// event.
-    fn tick(&mut self) {
-        for (id, watch) in self
-            .watches
-            .iter_mut()
-            .filter(|(_, watch)| watch.wants_progress)
-        {
-            watch.idle_ticks = watch.idle_ticks.saturating_add(1);
-            if watch.idle_ticks >= TICKS_PER_PROGRESS && !watch.is_due {
-                watch.is_due = true;
-                self.due.push_back(*id);
-            }
-        }
+    async fn tick(&mut self) {
+        let is_idle = |watch: &mut OpenWatch| {
+            watch.idle_ticks = watch.idle_ticks.saturating_add(watch.wants_progress.into());
+            watch.idle_ticks >= TICKS_PER_PROGRESS
+        };
+        self.schedule_where(is_idle).await;
     }
 
     /// The next response of one watch, if it has one.
@@ -436,7 +479,7 @@ impl WatchStream {
     }
 
     fn cancel(&mut self, id: i64, error: WatchError) -> WatchResponse {
-        self.watches.remove(&id);
+        self.remove(id);
         match error {
             WatchError::Compacted(compacted) => self.compacted(id, compacted),
             // This is like the rejection of a create request, but for an existing watch.
@@ -450,19 +493,19 @@ impl WatchStream {
 
     /// Responds to a progress request if all watches have caught up, and schedules the lagging ones
     /// otherwise.
-    fn progress(&mut self) -> Option<WatchResponse> {
-        let behind = self
-            .watches
-            .iter()
-            .filter(|(_, watch)| watch.subscription.progress() < self.highest_revision);
-        let behind: Vec<i64> = behind.map(|(id, _)| *id).collect();
-        if behind.is_empty() {
-            self.progress_attempts_left = 0;
-            return Some(self.response_at(NO_WATCH, self.highest_revision));
+    async fn progress(&mut self) -> Option<WatchResponse> {
+        // A watch whose keys have migrated looks idle, so it must end first.
+        if self.settings.has_changed().unwrap_or(false) {
+            return None;
         }
-        self.progress_attempts_left -= 1;
-        behind.into_iter().for_each(|id| self.schedule(id));
-        None
+        let revision = self.highest_revision;
+        let is_behind = |watch: &mut OpenWatch| !watch.subscription.has_reached(revision);
+        if self.schedule_where(is_behind).await {
+            self.progress_attempts_left -= 1;
+            return None;
+        }
+        self.progress_attempts_left = 0;
+        Some(self.response_at(NO_WATCH, revision))
     }
 
     /// A response with these events. Its header has the revision of the last event, not that of the
@@ -509,6 +552,23 @@ impl WatchStream {
     }
 }
 
+impl Drop for WatchStream {
+    /// Closes the watches in time slices, because all clients may disconnect at once.
+    fn drop(&mut self) {
+        if self.watches.is_empty() {
+            return;
+        }
+        let watches = std::mem::take(&mut self.watches);
+        let mut sleeping = std::mem::take(&mut self.sleeping).into_iter();
+        tokio::spawn(async move {
+            for watch in watches {
+                time_slice::wait().await;
+                drop((sleeping.next(), watch));
+            }
+        });
+    }
+}
+
 /// Advances a watch whose start revision was compacted, provided that it misses no event. This
 /// hides automatic compaction, which etcd clients do not expect. Returns `None` if events would be
 /// lost, or if a client requested the compaction: etcd cancels the watch then too.
@@ -520,7 +580,13 @@ async fn resume(call: &EtcdCall, watch: Watch) -> Result<Option<Watch>, Status> 
     if client_compaction.is_some_and(|revision| *revision > start_revision) {
         return Ok(None);
     }
-    Ok(background::run(move || watch.resume(&store)).await?)
+    let at_compaction = Range {
+        revision: store.oldest_revision(),
+        ..Range::of(watch.keys.clone())
+    };
+    let keys = keys_visited(&at_compaction, &store);
+    time_slice::wait().await;
+    Ok(run_read(keys, move || watch.resume(&store)).await?)
 }
 
 /// Formats a status as a watch's cancel reason, as etcd does.

@@ -16,6 +16,7 @@ use super::response::{HttpResult, with_revision_headers};
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::group::RangeCheck;
 use crate::service::groups::{GroupRouter, HEADER_ROUTED};
+use crate::service::watch_memory::STREAM_BYTES;
 use crate::service::{Context, Operation, Requester, Subscribe};
 use axum::body::Body;
 use axum::extract::State;
@@ -138,7 +139,12 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
     let group = call.group(groups).await?;
     if !group.has_local_replica() {
         let response = proxy_get(&group, call).await?;
-        let closing = async move { group.closed().await };
+        let closing = async move {
+            tokio::select! {
+                () = group.closed() => {}
+                () = group.node.excluded() => {}
+            }
+        };
         let until_closed =
             |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));
         return Ok(Opened::Encoded(response.map(until_closed)));
@@ -165,6 +171,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         watch,
         from_now: after.is_none(),
         range_check,
+        stream_bytes: STREAM_BYTES,
     };
     let (subscription, served) = subscribe
         .execute(&Context {

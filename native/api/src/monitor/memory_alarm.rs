@@ -50,6 +50,12 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
+        let refusal = node
+            .permits
+            .watches
+            .has_refused_recently()
+            .then(watches_refused);
+        node.set_findings("watches", Vec::from_iter(refusal));
         let mut limit = *node.memory_limit.borrow();
         // The limit can change while the node runs, for example when its container is resized.
         if limit_read_at.elapsed() >= MEMORY_LIMIT_INTERVAL {
@@ -100,6 +106,7 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
             is_history_at_risk: usage.history > usage.headroom / 4,
         };
         memory.publish();
+        node.permits.watches.on_measured(resident, limit);
         node.handle.send(NodeInput::Memory(usage));
         usage_sender.send_replace(Some(usage));
         let is_full = gauge.update(resident, data_bytes);
@@ -125,6 +132,12 @@ fn high_memory_problem(limit: u64) -> HealthProblem {
     let remedy =
         "Delete keys and run `raftwerk compact`, or add memory, before writes are rejected.";
     Severity::Warning.problem(MEMORY_HIGH, &message, remedy)
+}
+
+fn watches_refused() -> HealthProblem {
+    let message = "it has refused watches in the last minute, because it is at its limit";
+    let remedy = "Add memory or close unused watches. Until then, do not stop another node.";
+    Severity::Degraded.problem("watches_refused", message, remedy)
 }
 
 fn unmeasured() -> HealthProblem {

@@ -4,11 +4,14 @@
 //! too large to deliver.
 
 use crate::limits::{
-    EXECUTED_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES, WRITE_COMPARED_KEYS, WRITE_READ_KEYS,
+    EXECUTED_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES, LIST_MAX, WRITE_COMPARED_KEYS,
+    WRITE_READ_KEYS,
 };
 use raftwerk_kv::{KeyValue, Keys, Limits, Operation, Range, Store, Transaction};
+use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::OUTBOUND_BYTES;
+use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use tokio::time::timeout;
 
@@ -54,6 +57,30 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExp
         "a write transaction may {action} at most {limit} keys, but this one would {action} {keys}. \
          Nothing was done; select fewer keys, or {action} them in a read-only request"
     )))
+}
+
+/// The most keys that a read-only transaction visits.
+pub fn keys_visited_by(transaction: &Transaction, store: &Store) -> usize {
+    let read = larger_branch(transaction, &|operation| match operation {
+        Operation::Range(range) => keys_visited(range, store).max(1),
+        _ => 0,
+    });
+    let in_interval = |keys: &Keys| store.keys_read(&Range::of(keys.clone())).max(1);
+    read + sum_over_comparisons(transaction, &in_interval)
+}
+
+/// Runs a read that visits this many keys. Beyond a page, it runs on a background thread, for which
+/// it may wait long on a busy host.
+pub async fn run_read<T: Send + 'static>(
+    keys: usize,
+    read: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    if keys <= LIST_MAX {
+        return Ok(read());
+    }
+    background::run(read)
+        .await
+        .map_err(|_| ApiError::stopping())
 }
 
 /// Whether a comparison may visit more than one key.
@@ -159,8 +186,8 @@ pub fn response_memory(
 }
 
 /// The number of keys that a read scans. It stops at its limit only if it reads current keys in key
-/// order without a filter.
-fn keys_visited(range: &Range, store: &Store) -> usize {
+/// order without a filter. At a past revision, deleted keys count too.
+pub fn keys_visited(range: &Range, store: &Store) -> usize {
     let unfiltered = Range::of(range.keys.clone());
     let is_filtered = range.modified != unfiltered.modified || range.created != unfiltered.created;
     let reads_current_keys = range.revision == 0;
@@ -239,6 +266,35 @@ mod tests {
             compares: Vec::new(),
             success: vec![operation.clone(); times],
             failure: vec![operation; times],
+        }
+    }
+
+    #[tokio::test]
+    async fn only_reads_of_many_keys_leave_their_thread() {
+        let mut store = store();
+        let delete = Operation::Delete {
+            keys: Keys::all(),
+            previous: false,
+        };
+        let delete = Command::Transaction(in_both_branches(delete, 1));
+        // The first request of this format starts the history.
+        for command in [Command::Compact { revision: 0 }, delete] {
+            store.apply(store.applied() + 1, 0, &Request::from(command).encode());
+        }
+        let this_thread = std::thread::current().id();
+        let past = store.revision() - 1;
+        for (prefix, revision, is_inline) in [("", 0, true), ("001", past, true), ("", past, false)]
+        {
+            let range = Range {
+                revision,
+                limit: 1,
+                ..Range::of(Keys::prefix(prefix.as_bytes()))
+            };
+            let keys = keys_visited_by(&in_both_branches(Operation::Range(range), 1), &store);
+            let thread = run_read(keys, || std::thread::current().id())
+                .await
+                .unwrap();
+            assert_eq!(thread == this_thread, is_inline, "{prefix:?} at {revision}");
         }
     }
 

@@ -123,7 +123,8 @@ impl Operation for LeaseIds {
     fn response_bytes(store: &Store) -> usize {
         /// The memory for one lease ID, both as a number and encoded in the response.
         const LEASE_BYTES: usize = 24;
-        LEASE_BYTES * store.leases().count()
+        // Counting only the leases would need a scan.
+        LEASE_BYTES * store.lease_rows()
     }
 }
 

@@ -33,6 +33,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The state that all groups on this node share.
@@ -55,8 +56,8 @@ pub struct LocalNode {
     pub activity: Arc<Activity>,
     /// How far the node's shutdown has progressed.
     pub phases: ShutdownPhases,
-    /// `--watch-progress-notify-interval`, unless it is unset or 0.
-    pub watch_progress_ms: Option<u64>,
+    /// The interval between progress notifications of an idle etcd watch.
+    pub watch_progress: Duration,
     /// The result of the last health check.
     pub problems: watch::Sender<Vec<HealthProblem>>,
     /// The problems that each background check last found, by the name of the check.
@@ -108,7 +109,7 @@ impl LocalNode {
             has_expect_flag: info.autoscales,
             confirmed_for: info.confirmed_for,
             startup: Startup::default(),
-            watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
+            watch_progress: options.watch_progress(),
             quota_bytes: options.bounds.quota(),
             request_limits: options.bounds.request_limits(),
             memory_bytes: options.bounds.memory_bytes,
@@ -243,6 +244,13 @@ impl LocalNode {
             Some(_) if forwarded => Err(ApiError::not_leader()),
             Some(reason) => Err(not_admitted_error(&reason)),
         }
+    }
+
+    /// Waits until this node is excluded from its cluster, so that its clients must use another.
+    pub async fn excluded(&self) {
+        let mut exclusion = self.peers.records.exclusion();
+        // The sender lives as long as `self`.
+        let _ = exclusion.wait_for(|is_excluded| *is_excluded).await;
     }
 
     /// The settings as they are applied on this node.

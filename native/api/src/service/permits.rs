@@ -1,9 +1,10 @@
 //! The permits and shortages of one node. Those that divide the process's memory or cores are
 //! statics instead, such as the budgets in [`raftwerk_net::budget`].
 
+use super::watch_memory::WatchMemory;
 use crate::limits::{
-    BACKUPS, ETCD_CALLS, HISTORY_REQUESTS, LARGE_MERGES, MAX_SCANS, STATS_PEER_REQUESTS,
-    STATS_REQUESTS,
+    BACKUPS, ETCD_CALLS, HISTORY_REQUESTS, LARGE_MERGES, MAX_SCANS, SHARED_RENEWALS,
+    STATS_PEER_REQUESTS, STATS_REQUESTS,
 };
 use raftwerk_net::pace::{Capacity, Shortage};
 use std::sync::Arc;
@@ -13,6 +14,9 @@ pub struct NodePermits {
     /// What the node's listeners and connections share.
     pub capacity: Arc<Capacity>,
     pub etcd_calls: Arc<Semaphore>,
+    pub watches: Arc<WatchMemory>,
+    /// The renewals of keep-alive streams that have used up their own permits.
+    pub renewals: Arc<Semaphore>,
     /// The etcd API's hashes read the whole store, so a node computes one at a time.
     pub etcd_hashes: Arc<Semaphore>,
     /// The same for the digests of replica comparisons.
@@ -38,6 +42,8 @@ impl Default for NodePermits {
         NodePermits {
             capacity: Arc::default(),
             etcd_calls: shared(ETCD_CALLS),
+            watches: Arc::default(),
+            renewals: shared(SHARED_RENEWALS),
             etcd_hashes: shared(1),
             digests: shared(1),
             backups: shared(BACKUPS),

@@ -1,14 +1,12 @@
 //! Point reads are served in the event loop, and scans get a copy of the store.
 
 use super::errors::rejected;
-use super::{Confirmation, Context, KEY_BYTES, Operation};
-use crate::limits::LIST_MAX;
+use super::{Confirmation, Context, KEY_BYTES, Operation, keys_visited, run_read};
 use crate::service::group::{FromResult, GroupHandle, RangeCheck, RequestContext, Served};
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{LeaseState, TimeToLive};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Range, RangeResult, Store, StoreError};
-use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::access::PermissionType;
@@ -105,18 +103,7 @@ pub async fn read_keys(
     range: Range,
 ) -> Result<Result<RangeResult, StoreError>, ApiError> {
     response::reserve(KEY_BYTES * store.keys_read(&range)).await?;
-    // Read on this thread only if that is certain to be fast: one key, or at most a page of current
-    // keys.
-    let reads_current_keys = range.revision == 0;
-    let found = if matches!(range.keys, Keys::One(_))
-        || (reads_current_keys && count_keys(&store, &range.keys) <= LIST_MAX as u64)
-    {
-        store.read(&range)
-    } else {
-        background::run(move || store.read(&range))
-            .await
-            .map_err(|_| ApiError::stopping())?
-    };
+    let found = run_read(keys_visited(&range, &store), move || store.read(&range)).await?;
     // The reservation above was an upper bound. Release the excess now, because the request may
     // live on for long: a call that waits for a lock keeps its reservation.
     response::shrink(

@@ -36,15 +36,14 @@ impl Operation for ReadTransaction {
             Ok(bytes) => response::reserve(bytes).await?,
             Err(err) => return Ok(Err(err)),
         }
+        let keys = cost::keys_visited_by(&self.transaction, &store);
         let transaction = self.transaction.clone();
         let read = move || {
             Ok(store
                 .execute_read_only(transaction)
                 .unwrap_or_else(CommandResult::Rejected))
         };
-        background::run(read)
-            .await
-            .map_err(|_| ApiError::stopping())
+        cost::run_read(keys, read).await
     }
 }
 

@@ -1,6 +1,7 @@
 //! Watches, for every protocol. Events leave a [`Subscription`] only after it has rechecked the caller's
 //! permissions, by settings that are at least as new as the events, and that its group still owns the keys.
 
+use super::watch_memory::WatchReservation;
 use super::{Context, KEY_BYTES, Operation, Scan};
 use crate::limits::{WATCH_BATCH_BYTES, WATCH_BATCH_EVENTS};
 use crate::service::group::{GroupHandle, RangeCheck, Served};
@@ -12,10 +13,8 @@ use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
-use raftwerk_node::watches::OpenWatchError;
 use raftwerk_wire::access::PermissionType;
 use std::sync::Arc;
-use tokio::task::coop::consume_budget;
 
 /// Opens a watch at the local replica.
 pub struct Subscribe {
@@ -28,6 +27,8 @@ pub struct Subscribe {
     /// Skip all events up to the current revision.
     pub from_now: bool,
     pub range_check: RangeCheck,
+    /// The memory of the watch's stream, unless another watch is charged for it.
+    pub stream_bytes: u64,
 }
 
 impl Operation for Subscribe {
@@ -52,31 +53,29 @@ impl Operation for Subscribe {
             };
             scan.execute(cx).await?;
         }
+        let permits = &group.node.permits;
+        let memory = permits.watches.reserve(keys, self.stream_bytes);
+        let memory = memory.map_err(|count| {
+            permits.capacity.watches.report();
+            Limit::Watches.overloaded(format!(
+                "this node has reached its limit of {count} watches; close one or use another node"
+            ))
+        })?;
         let query = ReadQuery::Watch {
             watch: self.watch.clone(),
             from_now: self.from_now,
         };
         let found = group.read_checked(cx.origin, self.path, query).await?;
-        let (opened, served) = found.typed::<Result<Watcher, OpenWatchError>>().split();
-        Ok(served.with(match opened {
-            Ok(watcher) => Ok(Subscription {
-                group: Arc::clone(group),
-                caller: cx.origin.caller.clone(),
-                watcher,
-                range_check,
-                permission_path: self.permission_path,
-                unchecked: None,
-            }),
-            Err(OpenWatchError::Compacted(compacted)) => Err(compacted),
-            Err(OpenWatchError::TooMany(limit)) => {
-                group.node.permits.capacity.watches.report();
-                let message = format!(
-                    "this node has reached its limit of {limit} watches; close one or use another \
-                     node"
-                );
-                return Err(Limit::Watches.overloaded(message));
-            }
-        }))
+        let (opened, served) = found.typed::<Result<Watcher, Compacted>>().split();
+        Ok(served.with(opened.map(|watcher| Subscription {
+            group: Arc::clone(group),
+            caller: cx.origin.caller.clone(),
+            watcher,
+            range_check,
+            permission_path: self.permission_path,
+            unchecked: None,
+            _memory: memory,
+        })))
     }
 }
 
@@ -110,6 +109,7 @@ pub struct Subscription {
     permission_path: Option<ReadPath>,
     /// An update that was read, and waits for its permission check.
     unchecked: Option<Update>,
+    _memory: WatchReservation,
 }
 
 /// The events for one response.
@@ -129,7 +129,11 @@ impl Subscription {
     /// The next update, or `None` if the watch has caught up.
     pub async fn try_next(&mut self) -> Result<Option<Update>, WatchError> {
         if self.unchecked.is_none() {
-            self.unchecked = self.watcher.try_next().map_err(WatchError::Compacted)?;
+            self.unchecked = self
+                .watcher
+                .try_next()
+                .await
+                .map_err(WatchError::Compacted)?;
         }
         // Check even without an update (revision 0), so that an idle watch also ends when its
         // caller loses access.
@@ -181,11 +185,8 @@ impl Subscription {
                 }
                 // An event may carry both the new and the previous version of its key.
                 response::wait(2 * KEY_BYTES * (batch.events.len() + remaining_events)).await;
-            } else if batch.fragment {
-                // Yield now and then, because the Raft event loop runs on this thread.
-                consume_budget().await;
             }
-            let update = match self.watcher.try_next() {
+            let update = match self.watcher.try_next().await {
                 Ok(Some(update)) => update,
                 Ok(None) => break,
                 Err(compacted) if complete_events == 0 => {
@@ -227,6 +228,11 @@ impl Subscription {
     /// The revision up to which all events have been returned.
     pub fn progress(&self) -> u64 {
         self.watcher.progress()
+    }
+
+    /// See [`Watcher::has_reached`].
+    pub fn has_reached(&self, revision: u64) -> bool {
+        self.watcher.has_reached(revision)
     }
 
     /// Whether the replica has diverged, or some of the watched keys have migrated to another range.

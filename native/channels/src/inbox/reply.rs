@@ -2,9 +2,8 @@
 
 use crate::watches::Watcher;
 
-use raftwerk_kv::{KeyValue, Lease, RangeResult, Store, StoreError};
+use raftwerk_kv::{Compacted, KeyValue, Lease, RangeResult, Store, StoreError};
 use raftwerk_node::unapplied::Unapplied;
-use raftwerk_node::watches::OpenWatchError;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::lease::LeaseList;
 use raftwerk_wire::view::NodeView;
@@ -62,7 +61,7 @@ pub enum QueryResult {
     /// A page of leases.
     Leases(LeaseList),
     /// The reader of a new watch.
-    Watcher(Result<Watcher, OpenWatchError>),
+    Watcher(Result<Watcher, Compacted>),
     /// The whole store.
     All(Box<Store>),
     /// The store and its unapplied log entries. `None` while a snapshot is replacing both.

@@ -5,7 +5,7 @@
 
 use super::hpack::Field;
 use crate::limits::{HTTP2_QUEUE_BYTES, HTTP2_REQUESTS_OF_CONNECTION, QUEUE_WAIT};
-use crate::pace::Capacity;
+use crate::pace::{Capacity, Memory};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -35,7 +35,7 @@ pub enum Ticket<'a> {
 /// Held while a request runs.
 pub struct Permit<'a> {
     connection: Option<SemaphorePermit<'a>>,
-    _node_permit: SemaphorePermit<'a>,
+    node: Option<SemaphorePermit<'a>>,
 }
 
 impl Admission {
@@ -50,14 +50,14 @@ impl Admission {
     /// Accepts a request with these headers, unless the queue is full.
     pub fn enter(&self, fields: &[Field]) -> Option<Ticket<'_>> {
         if let Ok(connection) = self.connection_permits.try_acquire()
-            && let Ok(_node_permit) = self
+            && let Ok(node) = self
                 .exempt_permit
                 .try_acquire()
                 .or_else(|_| self.capacity.http2_requests.try_acquire())
         {
             return Some(Ticket::Admitted(Permit {
                 connection: Some(connection),
-                _node_permit,
+                node: Some(node),
             }));
         }
         // The request has to wait. Its headers stay in memory meanwhile, so charge them to the
@@ -82,13 +82,13 @@ impl Admission {
             http2_requests,
             ..
         } = &*self.capacity;
-        let _node_permit = tokio::select! {
+        let node = tokio::select! {
             permit = self.exempt_permit.acquire() => permit.ok()?,
             permit = connections.wait_for(http2_requests.acquire()) => permit.ok()?,
         };
         Some(Permit {
             connection,
-            _node_permit,
+            node: Some(node),
         })
     }
 }
@@ -108,8 +108,10 @@ impl<'a> Ticket<'a> {
 
 impl Permit<'_> {
     /// Stops counting this request toward its connection's limit. A watch may never end, and other
-    /// requests on the connection must not wait for it.
-    pub fn release_connection_permit(&mut self) {
+    /// requests on the connection must not wait for it. The same goes for the node's limit, as long
+    /// as memory is plentiful.
+    pub fn release_for_stream(&mut self) {
         drop(self.connection.take());
+        self.node.take_if(|_| Memory::current().is_plentiful());
     }
 }

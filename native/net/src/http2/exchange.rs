@@ -202,7 +202,7 @@ pub async fn respond(
     // The header that disables proxy buffering is set on streamed responses, such as watches. They
     // may stay open indefinitely, so they must not count toward the connection's request limit.
     if response.headers().contains_key(UNBUFFERED.0) {
-        permit.release_connection_permit();
+        permit.release_for_stream();
     }
     tokio::select! {
         biased;

@@ -101,14 +101,6 @@ fn opens_forwarding<T>(request: &Request<T>) -> bool {
 /// The header that stops nginx from buffering a streamed response.
 pub const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 
-/// The gRPC methods whose clients keep them open for as long as they run.
-const ENDLESS_CALLS: [(&[u8], Endless); 4] = [
-    (b".Watch/Watch", Endless::Watch),
-    (b"/Observe", Endless::Watch),
-    (b".Health/Watch", Endless::Other),
-    (b"/LeaseKeepAlive", Endless::Other),
-];
-
 /// The service of an HTTP/2 connection.
 struct Http2<'a> {
     context: &'a Context,
@@ -129,13 +121,10 @@ impl http2::Service for Http2<'_> {
             remote,
             ..
         } = self.context;
-        let endless = ENDLESS_CALLS
-            .iter()
-            .find(|(name, _)| head.path.ends_with(name));
-        let Some((_, kind)) = endless else {
+        let Some(kind) = Endless::of_call(&head.path) else {
             return protocols.call(head, remote, requests);
         };
-        let Some(permit) = permits.begin_stream(state, *kind) else {
+        let Some(permit) = permits.begin_stream(state, kind) else {
             return stream::iter([Err(grpc::errors::BUSY)]).boxed();
         };
         let responses = protocols.call(head, remote, requests);
@@ -196,7 +185,9 @@ pub async fn connection(
 ) {
     let state = Arc::clone(permit.state());
     let permits = Arc::clone(permit.permits());
-    let Some((stream, remote)) = policy.accept(stream, permit, &phases).await else {
+    let offers_http2 = !protocols.as_deref().is_some_and(is_excluded);
+    let accepted = policy.accept(stream, permit, offers_http2, &phases);
+    let Some((stream, remote)) = accepted.await else {
         return;
     };
     let context = Context {
@@ -287,15 +278,20 @@ impl Context {
         // for peers and operators. It may serve gRPC only if it now gets a client permit.
         let has_client_permit =
             !self.was_accepted_over_limit || self.permits.acquire_client_permit(&self.state).await;
-        let protocols = protocols.filter(|_| has_client_permit && !self.probes_only);
+        let protocols = protocols.filter(|protocols| {
+            has_client_permit && !self.probes_only && !is_excluded(&**protocols)
+        });
         // A connection that cannot serve gRPC is closed at once if it starts with a gRPC call.
         // Otherwise it serves ordinary HTTP requests for a short time.
         let is_short_lived = protocols.is_none();
         if is_short_lived && !http2::starts_with_plain_request(&mut socket, &mut input).await {
             return;
         }
+        let mut exclusion = protocols.as_ref().map(|protocols| protocols.exclusion());
+        let excluded = async { Some(exclusion.as_mut()?.wait_for(|is| *is).await.is_ok()) };
         let closing = async {
             tokio::select! {
+                Some(true) = excluded => {}
                 () = reached(self.phases.clone(), ShutdownPhase::Closing) => {}
                 () = self.state.evicted() => {}
                 // The time is short for two reasons. A reserved permit must be freed for peers. And
@@ -399,6 +395,10 @@ impl Context {
         };
         response.map(|body| Body::new(body.map_frame(hold)))
     }
+}
+
+fn is_excluded(protocols: &dyn Protocols) -> bool {
+    *protocols.exclusion().borrow()
 }
 
 fn is_event_stream(response: &Response<Body>) -> bool {

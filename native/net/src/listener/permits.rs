@@ -16,7 +16,7 @@
 //! A pool that leaks connections therefore loses its oldest ones, instead of locking out other
 //! clients.
 
-use crate::limits::{CONNECTION_HEADROOM_BYTES, IDLE_CLOSED_AFTER, PERMIT_WAIT};
+use crate::limits::{CONNECTION_HEADROOM_BYTES, IDLE_CLOSED_AFTER, PERMIT_WAIT, WATCHES};
 use crate::open_files::SocketLimits;
 use crate::pace::{Capacity, Memory};
 use crate::rejections::Limit;
@@ -40,6 +40,21 @@ pub enum Endless {
     Watch,
     /// Any other stream, such as lease renewals.
     Other,
+}
+
+impl Endless {
+    /// The kind of a gRPC call, if its clients keep it open for as long as they run.
+    #[must_use]
+    pub fn of_call(path: &[u8]) -> Option<Endless> {
+        const CALLS: [(&[u8], Endless); 4] = [
+            (b".Watch/Watch", Endless::Watch),
+            (b"/Observe", Endless::Watch),
+            (b".Health/Watch", Endless::Other),
+            (b"/LeaseKeepAlive", Endless::Other),
+        ];
+        let call = CALLS.iter().find(|(name, _)| path.ends_with(name));
+        call.map(|(_, kind)| *kind)
+    }
 }
 
 /// All permits of one server.
@@ -195,7 +210,7 @@ impl Permits {
     }
 
     /// Records that a connection carries an endless response, until the result is dropped. This may
-    /// free its client permit. Returns `None` if too many other connections carry watches.
+    /// free its client permit. Returns `None` if too many other connections carry streams.
     #[must_use]
     pub fn begin_stream(
         self: &Arc<Self>,
@@ -203,6 +218,13 @@ impl Permits {
         kind: Endless,
     ) -> Option<StreamPermit> {
         let mut table = self.lock();
+        if state.stream_count.load(Relaxed) == 0
+            && table.streaming_count >= self.max_clients + WATCHES
+            && !Memory::current().is_plentiful()
+        {
+            self.capacity.watches.report();
+            return Limit::WatchConnections.reject(None);
+        }
         // The table counts connections, so only the first response of each kind adds one.
         if kind == Endless::Watch {
             let is_first = !state.carries_watch();
@@ -234,7 +256,7 @@ impl Permits {
             0 => 0,
             used_count => table.allowance.min(used_count + SPARE_CONNECTIONS),
         };
-        table.allowance = affordable_count.max(kept_count);
+        table.allowance = affordable_count.min(WATCHES).max(kept_count);
         let extra_count = table.streaming_count.saturating_add(table.allowance);
         client_count < self.max_clients + extra_count.min(self.max_extra)
     }
@@ -398,6 +420,22 @@ mod tests {
         assert!(permits.try_acquire().is_some());
         drop(last);
         assert!(permits.try_acquire().is_none());
+    }
+
+    /// This process measures no memory.
+    #[test]
+    fn streams_have_a_fixed_limit_unless_memory_is_plentiful() {
+        let limits = SocketLimits::for_file_limit(1 << 20);
+        let permits = Arc::new(Permits::new(limits, Arc::default()));
+        let open = || {
+            let connection = permits.try_acquire()?;
+            let stream = permits.begin_stream(connection.state(), Endless::Watch)?;
+            Some((connection, stream))
+        };
+        let streams = Vec::from_iter(std::iter::from_fn(open));
+        assert_eq!(streams.len(), limits.clients + WATCHES);
+        let other_client = permits.try_acquire().unwrap();
+        assert!(!other_client.state().has_reserved_permit());
     }
 
     #[test]

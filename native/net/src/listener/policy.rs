@@ -6,6 +6,7 @@ use super::socket::Socket;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST_GRACE, TLS_HANDSHAKE_TIMEOUT};
 use crate::rejections::Limit;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
+use crate::time_slice;
 use crate::tls::{CertifiedConnection, NODE_PROTOCOL, Remote, Tls, common_name, explain};
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
@@ -55,6 +56,7 @@ impl ListenerPolicy {
         &self,
         stream: TcpStream,
         permit: ConnectionPermit,
+        offers_http2: bool,
         phases: &ShutdownPhases,
     ) -> Option<(Stream, Arc<Remote>)> {
         // Frames and responses are flushed whole, so Nagle's algorithm would only add latency.
@@ -82,7 +84,8 @@ impl ListenerPolicy {
             TLS_HANDSHAKE_TIMEOUT
         };
         // The handshake future is large, and would otherwise enlarge every plain connection's task.
-        let handshake = Box::pin(self.tls_handshake(tls, stream, permit, &mut remote));
+        let handshake =
+            Box::pin(self.tls_handshake(tls, stream, permit, offers_http2, &mut remote));
         let closing = async {
             reached(phases.clone(), ShutdownPhase::Closing).await;
             sleep(self.last_request_grace).await;
@@ -104,6 +107,7 @@ impl ListenerPolicy {
         tls: &Tls,
         stream: TcpStream,
         permit: ConnectionPermit,
+        offers_http2: bool,
         remote: &mut Remote,
     ) -> Option<Stream> {
         let mut first_byte = [0];
@@ -148,11 +152,16 @@ impl ListenerPolicy {
             .as_ref()
             .filter(|_| claims_node && self.accepts_nodes);
         let config = node_configs.map_or(&configs.clients, |node| &node.accept);
-        let stream = match handshake
-            .into_stream(Arc::clone(config))
-            .into_fallible()
-            .await
-        {
+        let mut config = Arc::clone(config);
+        if node_configs.is_none() {
+            if !offers_http2 {
+                let protocols = &mut Arc::make_mut(&mut config).alpn_protocols;
+                protocols.retain(|name| name != b"h2");
+            }
+            // All clients of a node that stops arrive at once, and each needs a signature.
+            time_slice::wait().await;
+        }
+        let stream = match handshake.into_stream(config).into_fallible().await {
             Ok(stream) => stream,
             Err((error, socket)) => {
                 log(&error);

@@ -145,8 +145,7 @@ impl Iteration<'_> {
     fn leases(&self, after: Option<i64>) -> LeaseList {
         let store = self.node[self.group].store();
         let now = clock::now();
-        let rest = store.leases().filter(|lease| Some(lease.id) > after);
-        let mut rest = rest.map(|lease| LeaseTime {
+        let mut rest = store.leases_after(after).map(|lease| LeaseTime {
             lease: lease.id,
             seconds: self.node[self.group].seconds_left(lease.id, now),
         });

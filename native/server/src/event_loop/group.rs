@@ -61,6 +61,8 @@ pub struct GroupDriver {
     pub(super) span: Span,
     /// When the replica must next run, even without input.
     pub(super) due: Time,
+    /// The last iteration has not woken all watches that have events.
+    pub(super) has_watches_to_wake: bool,
     /// The total of the process's pauses when the replica last ran.
     pub(super) reported_pauses: Option<raftwerk_core::Span>,
     /// A log is suspect if corruption has destroyed entries that it may have acknowledged.
@@ -151,6 +153,7 @@ impl GroupDriver {
             span: parts.span,
             // The first iteration publishes the initial state, and handles the boot outputs.
             due: super::IMMEDIATELY,
+            has_watches_to_wake: false,
             reported_pauses: None,
             was_suspect_at_boot,
             staged_snapshots: Vec::new(),

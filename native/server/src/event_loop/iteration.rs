@@ -93,8 +93,11 @@ impl Iteration<'_> {
         if progress.is_campaigning() && !was_campaigning {
             self.driver.metrics.elections.inc();
         }
-        progress.set_watch_bytes(self.driver.host.watches.retained_bytes());
-        let client_watches = self.driver.host.watches.count();
+        let open_watches = self.driver.host.watches.lock();
+        progress.set_watch_bytes(open_watches.retained_bytes());
+        self.driver.has_watches_to_wake = open_watches.has_readers_to_wake();
+        let client_watches = open_watches.keys().len();
+        drop(open_watches);
         // A request that waits for a lock holds a watch too.
         let watches = client_watches + self.node.lock_watches(self.group);
         self.driver.metrics.watches.set(watches as u64);

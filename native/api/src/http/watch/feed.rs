@@ -8,7 +8,6 @@ use raftwerk_channels::leadership;
 use raftwerk_kv::Update;
 use raftwerk_net::problem::ApiError;
 use std::sync::Arc;
-use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
 /// The condition that ends a stream.
@@ -59,8 +58,6 @@ impl Feed {
         if self.ended {
             return Ok(None);
         }
-        // Replaying a large history must not monopolize the thread.
-        consume_budget().await;
         let group = Arc::clone(&self.group);
         let item = tokio::select! {
             biased;

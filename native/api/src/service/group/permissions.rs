@@ -2,11 +2,11 @@
 
 use super::{GroupHandle, RequestContext, Served};
 use crate::forwarding::errors::stale_settings;
+use crate::service::{keys_visited, run_read};
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, LeaseStep, Store};
-use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Caller, Permissions, leases_of};
 use raftwerk_wire::access::{AccessError, PermissionType};
@@ -69,10 +69,10 @@ impl GroupHandle {
         }
         match (query, found.split()) {
             // For an interval at a past revision, the event loop returns a copy of the store
-            // instead of the keys. Read them here, on a background thread.
+            // instead of the keys. Read them here.
             (ReadQuery::Range(range), (QueryResult::All(store), served)) => {
-                let found = background::run(move || store.read(&range)).await;
-                Ok(served.with(QueryResult::Range(found.map_err(|_| ApiError::stopping())?)))
+                let found = run_read(keys_visited(&range, &store), move || store.read(&range));
+                Ok(served.with(QueryResult::Range(found.await?)))
             }
             (_, (result, served)) => Ok(served.with(result)),
         }

@@ -10,9 +10,10 @@ use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{LeaseState, QueryResult, TimeToLive};
 use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{CommandResult, Lease, OperationResult, RangeResult, Store, StoreError};
+use raftwerk_kv::{
+    CommandResult, Compacted, Lease, OperationResult, RangeResult, Store, StoreError,
+};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::watches::OpenWatchError;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::lease::LeaseList;
 
@@ -51,7 +52,7 @@ from_result! {
     Lease(Option<LeaseState>) sized by lease_bytes,
     LeaseTime(TimeToLive),
     Leases(LeaseList),
-    Watcher(Result<Watcher, OpenWatchError>),
+    Watcher(Result<Watcher, Compacted>),
     All(Box<Store>),
 }
 

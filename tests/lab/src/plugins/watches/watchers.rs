@@ -8,7 +8,6 @@ use crate::plugins::transactions::PREFIX;
 use crate::plugins::users::{AccessHistory, is_allowed};
 use crate::runner::{CheckError, Counters};
 use raftwerk_kv::{Command, CommandResult, Compacted, Keys, MigrationStep, Request, Store, Watch};
-use raftwerk_node::watches::OpenWatchError;
 use raftwerk_sim::{GroupMut, HostState, NodeEvent, Purpose, Stream};
 use raftwerk_wire::access::PermissionType;
 use std::collections::BTreeMap;
@@ -272,15 +271,15 @@ impl Watchers {
             }
             // The revision at which the watch should start has been compacted. Check that this is
             // true, and start after the compacted revision in the next attempt.
-            Err(OpenWatchError::Compacted(Compacted { revision })) => {
+            Err(Compacted { revision }) => {
                 client.position.compacted(revision, &store)?;
                 client.position.request.skip_to(revision);
                 self.counters.add("watches.compacted", 1);
             }
-            // The few simulated clients reach the limit only if closed watches leak.
-            Err(OpenWatchError::TooMany(limit)) => {
-                return Err(format!("is rejected at the limit of {limit} open watches").into());
-            }
+        }
+        let open = host.watches.keys().len();
+        if open > self.clients.len() {
+            return Err(format!("finds {open} open watches, so closed ones leak").into());
         }
         Ok(())
     }
