@@ -8,6 +8,7 @@ mod clients;
 mod cluster;
 mod console_lag;
 mod degraded;
+mod fleet;
 mod instructions;
 mod overload;
 mod server;
@@ -70,13 +71,14 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "instructions" => instructions::run,
         "overload" | "rude" => overload::run,
         "degraded" => degraded::run,
+        "fleet" => fleet::run,
         "ranges" => server::ranges::run,
         "console-overhead" | "watched" => server::console_overhead::run,
         "size" => size::run,
         "console-lag" | "page" => console_lag::run,
         _ => bail!(
-            "unknown benchmark; choose core, server, instructions, overload, degraded, ranges, \
-             size, console-overhead or console-lag"
+            "unknown benchmark; choose core, server, instructions, overload, degraded, fleet, \
+             ranges, size, console-overhead or console-lag"
         ),
     };
     let binary = take_file(&mut args, "--program")?;

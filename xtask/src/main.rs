@@ -75,6 +75,7 @@ Build and test commands for Raftwerk
                                  instructions      instructions and system calls per request, with Callgrind
                                  overload          a well-behaved client during overload, compared with etcd
                                  degraded          availability with slow disks, links and nodes, compared with etcd; needs root
+                                 fleet             a rolling restart under 100,000 watches and 20,000 leases, compared with etcd
                                  ranges            up to 64 ranges on three and five nodes
                                  size              a node with ten million keys; needs 13 GiB of RAM and disk
                                  console-overhead  write throughput while a console is open

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use std::process::Command;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use raftwerk_launcher::{Cluster as Nodes, Port};
@@ -236,6 +236,34 @@ impl Cluster {
         let is_leader = self.metric("etcd_server_is_leader")?;
         let leader = is_leader.iter().position(|is_leader| *is_leader > 0.0);
         leader.context("there is no leader")
+    }
+
+    /// Stops the node with this zero-based index gracefully, starts it again, and waits until it
+    /// serves reads.
+    pub fn restart(&mut self, index: usize) -> Result<()> {
+        let id = index as u64 + 1;
+        #[cfg(unix)]
+        self.nodes.signal(id, raftwerk_launcher::Signal::TERM);
+        let deadline = Instant::now() + Duration::from_secs(120);
+        let pause = || {
+            sleep(Duration::from_millis(20));
+            ensure!(Instant::now() < deadline, "node {id} has not restarted");
+            Ok(())
+        };
+        while self.nodes.is_running(id) {
+            pause()?;
+        }
+        self.nodes.start_node(id);
+        while request(
+            &self.addresses[index],
+            "POST /v3/kv/range",
+            r#"{"key":"YQ=="}"#,
+        )
+        .is_err()
+        {
+            pause()?;
+        }
+        Ok(())
     }
 
     /// Kills the node with this zero-based index.
