@@ -58,6 +58,8 @@ pub(crate) struct LeaseDeadlines {
     grant_indexes: BTreeMap<i64, u64>,
     /// The leases that the leader of `applied_term` may have renewed.
     renewed: BTreeSet<i64>,
+    /// The index of the last applied entry that concerned leases.
+    pub changed_at: u64,
     clock: LeaseClock,
     leader: LeaderState,
     /// When this group last had an outage. Only the group `main` uses this: clients renew the
@@ -260,8 +262,9 @@ impl LeaseDeadlines {
             CommandResult::Rejected(StoreError::Sealed) if self.is_leader() => {
                 self.requeue(Request::revoked_leases(command));
             }
-            _ => {}
+            _ => return,
         }
+        self.changed_at = store.applied();
     }
 
     /// Starts the TTL of a lease that the store has just granted or received.

@@ -101,8 +101,8 @@ pub struct Replica<C> {
     /// Lease renewals that cannot be acknowledged until another entry commits, as (caller, lease
     /// ID, permit).
     waiting_renewals: Vec<(C, i64, ReadPermit)>,
-    /// When those were last retried, and the applied index at that time.
-    renewals_retried: (Time, Index),
+    /// When those were last retried, and [`LeaseDeadlines::changed_at`] at that time.
+    renewals_retried: (Time, u64),
     replies: VecDeque<(C, Reply)>,
     /// At the leader: the unapplied entries that may change who is allowed to modify a lease.
     pending_changes: PendingChanges,
@@ -156,7 +156,7 @@ impl<C> Replica<C> {
             committed: VecDeque::new(),
             awaiting_apply: Vec::new(),
             waiting_renewals: Vec::new(),
-            renewals_retried: (Time(0), Index(0)),
+            renewals_retried: (Time(0), 0),
             replies: VecDeque::new(),
             pending_changes: PendingChanges::default(),
             leases,

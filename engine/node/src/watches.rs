@@ -15,7 +15,7 @@ use std::sync::Arc;
 use store_copies::StoreCopies;
 
 /// One change can wake any number of watches, so they are woken over several loop iterations.
-const MAX_WOKEN_AT_ONCE: usize = 2_048;
+pub(crate) const MAX_WOKEN_AT_ONCE: usize = 2_048;
 
 /// All watches of a replica. `R` is whatever the driver needs to wake a reader.
 #[derive(Clone, Debug)]
@@ -111,6 +111,16 @@ impl<R: Clone> OpenWatches<R> {
     /// Gives the watches' readers a clone of `store` to read from, and returns the readers to wake.
     pub fn publish(&mut self, store: &Store) -> Published<R> {
         self.waiting.observe(store);
+        let due_ids = self.waiting.take_due(MAX_WOKEN_AT_ONCE);
+        let due_readers = due_ids.iter().filter_map(|id| self.readers.get(id));
+        Published {
+            wake: due_readers.map(|(reader, _)| reader.clone()).collect(),
+            ..self.publish_without_waking(store)
+        }
+    }
+
+    /// Only gives the readers a clone of `store`, which a new watch needs before its first read.
+    pub fn publish_without_waking(&mut self, store: &Store) -> Published<R> {
         let all_idle = self.readers.len() == self.waiting.idle_count();
         // If all watches are idle, nobody needs the published clone, so an empty store replaces it.
         // Otherwise it is replaced if it is stale. `None` keeps it.
@@ -121,10 +131,8 @@ impl<R: Clone> OpenWatches<R> {
             let is_stale = self.store.applied() != store.applied();
             is_stale.then(|| store.clone())
         };
-        let due_ids = self.waiting.take_due(MAX_WOKEN_AT_ONCE);
-        let due_readers = due_ids.iter().filter_map(|id| self.readers.get(id));
         Published {
-            wake: due_readers.map(|(reader, _)| reader.clone()).collect(),
+            wake: Vec::new(),
             _replaced: replacement.map(|new| std::mem::replace(&mut self.store, Arc::new(new))),
             expired: self.uncompacted.expire(store, all_idle),
         }

@@ -11,7 +11,7 @@ pub const HIGH_PERCENT: u64 = 70;
 
 /// The percentage of the limit at which a node is full. The rest is reserved for requests, the log,
 /// and changes made while a snapshot is written.
-const FULL_PERCENT: u64 = 80;
+pub const FULL_PERCENT: u64 = 80;
 
 /// Above this percentage, a node is full even if its data has shrunk: the heap is too fragmented.
 const CRITICAL_PERCENT: u64 = 90;

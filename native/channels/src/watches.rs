@@ -44,7 +44,8 @@ impl Watches {
     pub fn open(&self, watch: Watch, store: &Store) -> Result<Watcher, Compacted> {
         let wake = Arc::default();
         let id = self.lock().open(&watch, store, Arc::clone(&wake))?;
-        self.publish(store);
+        // Old copies of the store are freed after the lock is released.
+        let _published = self.lock().publish_without_waking(store);
         let registry = self.clone();
         Ok(Watcher {
             id,
@@ -52,12 +53,6 @@ impl Watches {
             wake,
             registry,
         })
-    }
-
-    /// Makes this version of the store the one that watchers read, and wakes those that it affects.
-    fn publish(&self, store: &Store) {
-        let published = self.lock().publish(store);
-        published.wake.iter().for_each(|reader| reader.notify_one());
     }
 
     /// Locks the registry, so that the event loop can lend it to the replica.
@@ -160,7 +155,8 @@ mod tests {
         let timestamp = 0;
         store.apply(index, timestamp, &entry);
         watches.lock().after_apply(store);
-        watches.publish(store);
+        let published = watches.lock().publish(store);
+        published.wake.iter().for_each(|reader| reader.notify_one());
     }
 
     /// The filter excludes every change, so the watch must visit them all.

@@ -187,6 +187,7 @@ async fn watches_are_refused_before_they_fill_a_node() {
     );
 
     // A client that resumes its watches is sent to the other node instead.
+    let (mut requests, mut responses) = client.try_grpc(WATCH).await.unwrap();
     let error = loop {
         count += 1;
         requests.send(&watch(long_key(count), 3)).await;

@@ -10,6 +10,7 @@ use super::{AttemptError, Caller, LockStep, MAIN, Node, Output};
 use crate::forward::{RETRY_DELAY, RequestError};
 use crate::locks::{Waiter, WaiterStep, revision_of};
 use crate::request::Reply;
+use crate::watches::MAX_WOKEN_AT_ONCE;
 use raftwerk_core::Time;
 use raftwerk_kv::{
     Change, Command, CommandResult, KeyValue, Store, StoreError, Watch, Watchers, keys_of,
@@ -144,8 +145,9 @@ impl<C: Caller> Node<C> {
 
     /// When [`advance_locks`](Self::advance_locks) is due.
     pub(super) fn locks_deadline(&self) -> Time {
-        let is_behind =
-            |waiters: &GroupWaiters| self[waiters.group].store().revision() != waiters.revision;
+        let is_behind = |waiters: &GroupWaiters| {
+            waiters.watchers.has_due() || self[waiters.group].store().revision() != waiters.revision
+        };
         if self.locks.waiters.iter().any(is_behind) {
             return Time(0);
         }
@@ -164,7 +166,7 @@ impl<C: Caller> Node<C> {
             let store = replica.expect("stopping a replica wakes its calls").store();
             waiters.revision = store.revision();
             waiters.watchers.observe(store);
-            let watches = waiters.watchers.take_due(usize::MAX);
+            let watches = waiters.watchers.take_due(MAX_WOKEN_AT_ONCE);
             due.extend(watches.into_iter().map(call_of_watch));
         }
         // Both watches of a call may be due.
@@ -175,7 +177,9 @@ impl<C: Caller> Node<C> {
                 self.sleep(number, watches);
             }
         }
-        let has_sleeping_call = |waiters: &GroupWaiters| waiters.watchers.idle_count() > 0;
+        let has_sleeping_call = |waiters: &GroupWaiters| {
+            waiters.watchers.idle_count() > 0 || waiters.watchers.has_due()
+        };
         self.locks.waiters.retain(has_sleeping_call);
         while let Some((_, number)) = self.locks.retries.pop_front_if(|(due, _)| *due <= now) {
             self.clean_up(number);

@@ -125,12 +125,15 @@ impl<C> Replica<C> {
     /// proposed, the client is not yet told that the lease has ended, because a new leader may drop
     /// that entry and keep the lease.
     pub(super) fn retry_waiting_renewals(&mut self, now: Time) {
-        let (retried_at, applied_then) = self.renewals_retried;
+        let (retried_at, changed_at) = self.renewals_retried;
         let leads = self.leases.is_caught_up_leader(self.raft.view().term().0);
-        if leads && applied_then == self.applied && now.since(retried_at) < RENEWAL_RETRY_INTERVAL {
+        if leads
+            && changed_at == self.leases.changed_at
+            && now.since(retried_at) < RENEWAL_RETRY_INTERVAL
+        {
             return;
         }
-        self.renewals_retried = (now, self.applied);
+        self.renewals_retried = (now, self.leases.changed_at);
         for (caller, id, permit) in std::mem::take(&mut self.waiting_renewals) {
             self.finish_read(now, ReadSubject::Renewal(id), permit, caller);
         }

@@ -59,30 +59,43 @@ pub fn keep_alive(
     call: EtcdCall,
     requests: Requests<pb::LeaseKeepAliveRequest>,
 ) -> impl Stream<Item = Result<pb::LeaseKeepAliveResponse, Status>> {
-    let own_permits = Arc::new(Semaphore::new(RENEWALS_PER_STREAM));
+    let own = Arc::new(Semaphore::new(RENEWALS_PER_STREAM));
+    let shared = Arc::clone(&call.group.node.permits.renewals);
     let admit = move |request| {
-        let call = call.clone();
-        let own_permits = Arc::clone(&own_permits);
-        async move {
-            let permit = renewal_permit(own_permits, &call.group.node.permits.renewals).await;
-            renew(call, request).inspect(|_| drop(permit))
-        }
+        let permit = renewal_permit(Arc::clone(&own), Arc::clone(&shared));
+        permit.map(|permit| (request, permit))
     };
-    requests.then(admit).buffered(MAX_RENEWALS_PER_STREAM)
+    let start = move |(request, permit)| {
+        let is_shared = matches!(permit, RenewalPermit::Shared { .. });
+        let renewal = renew(call.clone(), request).inspect(|_| drop(permit));
+        if !is_shared {
+            return renewal.left_future();
+        }
+        // A stream is not polled while its client pauses. It must not keep shared permits
+        // meanwhile, so a task runs the renewal.
+        tokio::spawn(renewal).map(|result| result?).right_future()
+    };
+    let renewals = requests.then(admit).map(start);
+    renewals.buffered(MAX_RENEWALS_PER_STREAM)
+}
+
+enum RenewalPermit {
+    Own { _held: OwnedSemaphorePermit },
+    Shared { _held: OwnedSemaphorePermit },
 }
 
 /// Takes one of a stream's own permits, or else a shared one. If neither is free, waits for its own.
-async fn renewal_permit(
-    own: Arc<Semaphore>,
-    shared: &Arc<Semaphore>,
-) -> Option<OwnedSemaphorePermit> {
-    let free = [&own, shared]
-        .into_iter()
-        .find_map(|permits| Arc::clone(permits).try_acquire_owned().ok());
-    match free {
-        None => own.acquire_owned().await.ok(),
-        permit => permit,
+async fn renewal_permit(own: Arc<Semaphore>, shared: Arc<Semaphore>) -> RenewalPermit {
+    if own.available_permits() == 0
+        && let Ok(_held) = shared.try_acquire_owned()
+    {
+        return RenewalPermit::Shared { _held };
     }
+    let _held = own
+        .acquire_owned()
+        .await
+        .expect("nothing closes the semaphore");
+    RenewalPermit::Own { _held }
 }
 
 async fn renew(

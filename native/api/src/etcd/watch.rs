@@ -24,6 +24,7 @@ use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -44,6 +45,9 @@ const TICKS_PER_PROGRESS: u8 = 2;
 
 /// A loop over all watches of a stream checks its time slice after this many.
 const WATCHES_PER_STEP: usize = 256;
+
+/// A client that has moved to this node resumes its watches within this time.
+const RESUME_TIME: Duration = Duration::from_secs(30);
 
 /// The watches of one stream.
 struct WatchStream {
@@ -69,6 +73,8 @@ struct WatchStream {
     /// The attempts left for the pending progress request, or 0 if there is none.
     progress_attempts_left: u8,
     timer: Interval,
+    /// When the stream was opened, as long as all its watches have had a start revision.
+    resuming_since: Option<Instant>,
     /// Whether any watch has requested progress notifications. Otherwise the timer is not needed.
     has_progress_watches: bool,
     /// The watches that started after the store's revision, as (`after`, ID).
@@ -118,6 +124,7 @@ pub fn watch(
         highest_revision: 0,
         progress_attempts_left: 0,
         timer,
+        resuming_since: Some(Instant::now()),
         has_progress_watches: false,
         future_starts: BTreeSet::new(),
         closed: async move { group.closed().await }.boxed().fuse(),
@@ -290,6 +297,7 @@ impl WatchStream {
         }
         // A start revision of 0 asks for new events only.
         let from_now = start == 0;
+        self.resuming_since.take_if(|_| from_now);
         let stream_bytes = if self.watches.is_empty() {
             STREAM_BYTES
         } else {
@@ -309,9 +317,8 @@ impl WatchStream {
             Ok(opened) => opened,
             // A temporary failure ends the whole stream, so that the client reconnects and retries.
             Err(status) if status.code == Code::Unavailable => return Err(status),
-            // A client never resumes a cancelled watch. This one may have just moved here, and
-            // another member may have the capacity.
-            Err(status) if status == BUSY && !from_now && self.has_other_member() => {
+            // A client never resumes a cancelled watch, but another member may have the capacity.
+            Err(status) if status == BUSY && self.may_resume_elsewhere() => {
                 let code = Code::Unavailable;
                 return Err(Status { code, ..status });
             }
@@ -355,7 +362,14 @@ impl WatchStream {
         })
     }
 
-    fn has_other_member(&self) -> bool {
+    /// Whether the client seems to have just moved here, and another member is available.
+    fn may_resume_elsewhere(&self) -> bool {
+        if self
+            .resuming_since
+            .is_none_or(|since| since.elapsed() > RESUME_TIME)
+        {
+            return false;
+        }
         let node = &self.call.group.node;
         node.peers
             .links

@@ -3,6 +3,7 @@
 //! Each watch reserves an estimate of its size. Every measurement of resident memory then sets how
 //! much all watches may reserve until the next one.
 
+use raftwerk_channels::memory::FULL_PERCENT;
 use raftwerk_kv::Keys;
 use raftwerk_net::limits::WATCHES;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,8 +15,8 @@ const WATCH_BYTES: u64 = 1_536;
 /// The memory of a stream and its connection. The stream's first watch is charged for it.
 pub const STREAM_BYTES: u64 = 24 << 10;
 
-/// Watches may always use this percentage of the memory limit, so that a node that is full of data
-/// still serves some.
+/// Watches may use this percentage of the memory limit even if data takes the rest, unless that
+/// would make the node full. A twelfth of it is always available.
 const GUARANTEED_PERCENT: u64 = 3;
 
 /// Beyond that, they may grow until resident memory reaches this percentage. The node warns at 70,
@@ -89,7 +90,11 @@ impl WatchMemory {
         let up_to = |percent: u64| usage.bytes + share(percent).saturating_sub(resident);
         let returning = up_to(RETURN_PERCENT).min(usage.peak_bytes);
         let max_bytes = up_to(GROWTH_PERCENT).max(returning);
-        usage.max_bytes = Some(max_bytes.max(share(GUARANTEED_PERCENT)));
+        let mut guaranteed = share(GUARANTEED_PERCENT);
+        if resident < share(FULL_PERCENT) {
+            guaranteed = up_to(FULL_PERCENT - 1).clamp(guaranteed / 12, guaranteed);
+        }
+        usage.max_bytes = Some(max_bytes.max(guaranteed));
     }
 
     /// Whether a watch was refused in the last minute.
@@ -159,6 +164,10 @@ mod tests {
     #[test]
     fn node_that_is_full_of_data_still_serves_watches() {
         let memory = Arc::default();
+        for (percent, count) in [(76, 3_000), (78, 1_000), (79, 250)] {
+            measure(&memory, percent);
+            assert_eq!(fill(&memory).len(), count);
+        }
         measure(&memory, 85);
         assert_eq!(fill(&memory).len(), 3_000);
         let long_key = Keys::One(vec![0; 16 << 10].into());

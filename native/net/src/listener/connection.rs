@@ -125,7 +125,13 @@ impl http2::Service for Http2<'_> {
             return protocols.call(head, remote, requests);
         };
         let Some(permit) = permits.begin_stream(state, kind) else {
-            return stream::iter([Err(grpc::errors::BUSY)]).boxed();
+            // With this code, clients resume their watches elsewhere instead of cancelling them.
+            let code = Code::Unavailable;
+            return stream::iter([Err(grpc::Status {
+                code,
+                ..grpc::errors::BUSY
+            })])
+            .boxed();
         };
         let responses = protocols.call(head, remote, requests);
         // The closure keeps the permit alive until the response stream is dropped.
