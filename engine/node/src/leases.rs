@@ -34,8 +34,9 @@ const MAX_LEASES_PER_CHECKPOINT: usize = 4_096;
 /// A stop of the leader that lasts this long, the shortest TTL, does not count toward TTLs at all.
 const LONG_PAUSE: Span = Span::millis(1_000);
 
-/// This much of a shorter stop counts. A client that renews at half its TTL outlasts it.
-const TOLERABLE_PAUSE: Span = Span::millis(500);
+/// This much of a shorter stop counts. etcd's Go client renews a lease of one second twice per
+/// second, and must outlast it.
+const TOLERABLE_PAUSE: Span = Span::millis(400);
 
 /// Bounds the work of one call of [`LeaseDeadlines::enter_term`].
 const MAX_LEASES_PER_STEP: usize = 4_096;

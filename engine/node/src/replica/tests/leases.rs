@@ -147,7 +147,7 @@ fn pause_of_the_leader_does_not_count_against_a_ttl() {
 
 #[test]
 fn short_stops_of_the_leader_hardly_stretch_a_ttl() {
-    for (pause, lifetime) in [(250, 10_200), (450, 10_000), (700, 14_250)] {
+    for (pause, lifetime) in [(250, 10_200), (450, 11_500), (700, 17_250)] {
         let mut harness = Harness::with_lease();
         let granted_at = harness.now;
         while harness.replica.store().lease(7).is_some() {
