@@ -79,16 +79,20 @@ impl FollowerTargets {
 struct CommitWait {
     commit: u64,
     samples: u64,
+    /// Whether the wait for the latest commit outlasted a request too.
+    was_late: bool,
 }
 
 impl CommitWait {
     /// Adds a sample. Returns whether the wait has outlasted a request, which proves that writes fail.
     fn sample_is_failing(&mut self, commit: u64, last_index: u64) -> bool {
-        if std::mem::replace(&mut self.commit, commit) != commit || last_index <= commit {
+        let is_waiting = last_index > commit;
+        if std::mem::replace(&mut self.commit, commit) != commit || !is_waiting {
+            self.was_late = is_waiting && self.samples > REQUEST_TIMEOUT.as_secs();
             self.samples = 0;
         }
-        self.samples += u64::from(last_index > commit);
-        self.samples > REQUEST_TIMEOUT.as_secs()
+        self.samples += u64::from(is_waiting);
+        self.was_late || self.samples > REQUEST_TIMEOUT.as_secs()
     }
 }
 
@@ -284,6 +288,17 @@ mod tests {
         assert_eq!(first_failure(commits_every_4_seconds), None);
         let stuck_from_second_20 = |second| (7, 7 + u64::from(second >= 20));
         assert_eq!(first_failure(stuck_from_second_20), Some(25));
+    }
+
+    #[test]
+    fn writes_keep_failing_until_a_commit_comes_in_time() {
+        let mut wait = CommitWait::default();
+        let commit = |second: u64| if second < 30 { second / 7 } else { second - 1 };
+        let is_failing = |second: &u64| wait.sample_is_failing(commit(*second), *second);
+        assert_eq!(
+            Vec::from_iter((1..60).filter(is_failing)),
+            Vec::from_iter(6..30)
+        );
     }
 
     /// The first second in which a follower is reported, while one entry is committed per second.
