@@ -303,7 +303,7 @@ impl Raft {
     }
 
     /// Gives a leadership transfer's election time to finish. Call this after resetting the timer.
-    /// The target cannot know how slow the voters are, and its patience blocks nobody. A voter must
+    /// The target cannot know how slow the voters are, and its longer timeout blocks nobody. A voter must
     /// still notice quickly if the target fails.
     pub(crate) fn allow_for_transfer(&mut self) {
         self.adaptive.grace = match self.state {

@@ -241,11 +241,11 @@ fn backed_off_without_s3(configure: fn(&mut Config)) -> TimedDisks {
     cluster.elect(S1);
     let mut disks = TimedDisks::new(cluster, [HUNG, FAST, FAST]);
     disks.cluster.partition(&[S1, S2], &[S3]);
-    disks.cluster.propose(S1, Ticket(1), "x").unwrap();
+    disks.cluster.propose(S1, Ticket(1), "x").expect("S1 leads");
     let has_backed_off = |cluster: &Cluster| cluster.view(S2).term() == Term(7);
     disks
         .run_until(Span::millis(20_000), has_backed_off)
-        .unwrap();
+        .expect("five terms fail");
     disks.run_for(Span::millis(20));
     assert!(timeout(&disks.cluster, S2) >= Span::millis(32 * 150));
     disks
@@ -288,7 +288,7 @@ fn voter_that_rejects_only_for_a_lease_is_asked_again() {
 /// S1 leads, and has seen how slow its disk is.
 fn after_a_write(latency: [Span; 3]) -> TimedDisks {
     let mut disks = TimedDisks::new(led_by_s1(), latency);
-    disks.cluster.propose(S1, Ticket(1), "x").unwrap();
+    disks.cluster.propose(S1, Ticket(1), "x").expect("S1 leads");
     disks.run_for(Span(latency[0].0 + 50_000));
     disks
 }
@@ -302,7 +302,10 @@ fn transfer_to_s3(disks: &mut TimedDisks) -> (Outcome, Span) {
         outcomes.find_map(|(ticket, outcome)| (ticket == 9).then_some(outcome))
     };
     let took = disks.run_until(Span::millis(10_000), |cluster| outcome(cluster).is_some());
-    (outcome(&disks.cluster).unwrap(), took.unwrap())
+    (
+        outcome(&disks.cluster).expect("the transfer ends"),
+        took.expect("the transfer ends"),
+    )
 }
 
 #[test]
