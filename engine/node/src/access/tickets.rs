@@ -297,4 +297,26 @@ mod tests {
             assert_eq!(check(&winner, &loser, PRIORITY_TIME), (true, false));
         }
     }
+
+    #[test]
+    fn a_full_table_costs_a_running_request_one_retry() {
+        let store = Store::new();
+        let access = access();
+        let ticket = attach(0, "ada", "a");
+        let mut reservations = Reservations::default();
+        let mut admit = |id, step| {
+            let ticket = LeaseTicket {
+                id,
+                ..ticket.with_step(step)
+            };
+            reservations.admit(Time(0), &ticket, LEASE, 1, &store, &access)
+        };
+        // Attempt 0 is running, and the others are abandoned.
+        let last = MAX_RESERVATIONS as u64;
+        assert!((0..=last).all(|id| admit(id, TicketStep::Reserve)));
+        let revoke = TicketStep::Revoke { term: 1 };
+        assert!(!admit(0, revoke));
+        assert!(admit(last + 1, TicketStep::Reserve) && admit(last + 1, revoke));
+        assert_eq!(reservations.tickets.len(), 1);
+    }
 }

@@ -233,3 +233,56 @@ fn probe_of_a_released_address_is_ignored() {
     case.meeting.theirs.former = started(&started(&Locations::default(), 1, 1), 1, 9).former;
     assert!(!case.stops_after(0) && case.reported(0).is_none());
 }
+
+#[test]
+fn running_successor_is_tolerated_after_many_other_clusters() {
+    let mut case = Case::accidental();
+    let ours = case.meeting.ours.cluster.clone();
+    case.recover(&ours, 0);
+    case.meeting.side = Side::Dialer;
+    case.meeting.ours.knew_member = true;
+    assert!(!case.stops_after(0));
+    let mut successor = case.meeting.theirs.clone();
+    // The successor has reached the same verdict.
+    successor.verdicts.tolerate(&ours);
+
+    for number in 100..140 {
+        case.meeting.theirs = case.meeting.ours.clone();
+        let verdicts = &mut case.meeting.theirs.verdicts;
+        verdicts.tolerate(&ClusterId(number).to_string());
+        assert!(!case.stops_after(1));
+    }
+    assert_eq!(case.admission.verdicts().tolerated.len(), 16);
+
+    case.restart();
+    case.tenure.has_leader = false;
+    case.meeting.theirs = successor;
+    assert!(!case.stops_after(2));
+    let tolerated = &case.admission.verdicts().tolerated;
+    assert!(tolerated.contains(&OTHER.to_string()));
+}
+
+#[test]
+fn full_table_of_sightings_drops_only_expired_ones() {
+    let fill = |case: &mut Case, seconds| {
+        let follower = case.meeting.theirs.clone();
+        case.meeting.theirs.cluster = dated_cluster_id(3_000, 0).to_string();
+        for port in 100..140 {
+            case.meeting.theirs.url = url(port);
+            assert!(!case.stops_after(seconds));
+        }
+        case.meeting.theirs = follower;
+    };
+    // A follower's claim counts only if its first sighting is still there.
+    let mut early = Case::accidental();
+    early.meeting.theirs.leads = false;
+    assert!(!early.stops_after(0));
+    fill(&mut early, 1);
+    assert!(early.stops_after(2));
+
+    let mut late = Case::accidental();
+    late.meeting.theirs.leads = false;
+    fill(&mut late, 0);
+    assert!(!late.stops_after(1) && !late.stops_after(3));
+    assert!(!late.stops_after(9) && late.stops_after(11));
+}

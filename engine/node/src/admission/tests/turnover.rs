@@ -119,3 +119,14 @@ fn recovery_keeps_the_members_addresses_before_those_of_removed_ones() {
     assert_eq!(urls.len(), 16);
     assert_eq!(urls[..3], [1, 2, 3].map(url));
 }
+
+#[test]
+fn rejoining_node_keeps_its_latest_ids() {
+    let mut state = JoinState::default();
+    for id in 1..=2_000 {
+        state = state.after_removal(7, Some(OURS.to_string()), Vec::new());
+        state.remember_id(NodeId(id));
+    }
+    let latest = Vec::from_iter((1..=2_000).rev().take(1_024).map(NodeId));
+    assert_eq!(state.earlier_ids_in(OURS), latest);
+}
