@@ -22,8 +22,8 @@ use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
 /// The releases, oldest first. The first three all report version 0.1.0, so their commits name them.
-pub const RELEASES: [&str; 8] = [
-    "698b3da", "e3c4c09", "d4c2f89d", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0",
+pub const RELEASES: [&str; 9] = [
+    "698b3da", "e3c4c09", "d4c2f89d", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
 ];
 
 /// The release whose fixtures are being recorded, and its binary.
