@@ -21,6 +21,7 @@ use crate::panels::panel::PanelProps;
 use crate::widgets::size::{SizeWatch, use_size};
 use ghosts::Ghosts;
 use grid::Grid;
+use raftwerk_kv::labels;
 use raftwerk_sim::scenario::LogMark;
 use raftwerk_wire::view::{ClusterView, EventView, LostEntry, SHOWN_KEYS};
 use row::Rows;
@@ -144,6 +145,9 @@ pub fn Logs(props: &PanelProps) -> Html {
         let user_offset = user_offset.clone();
         html! { <button id="logs-latest" onclick={move |_| user_offset.set(None)}>{ t!("logs.jump_latest") }</button> }
     });
+    let has_room = lost.is_none() && jump_to_latest.is_none();
+    let note = (props.caps.is_live() && has_room && shows_cluster_info(&props.view, grid.visible))
+        .then(|| html! { <span class="logs-note">{ t!("entry.settings_note") }</span> });
     let title = if display.is_local {
         t!("be.your_log")
     } else {
@@ -151,7 +155,7 @@ pub fn Logs(props: &PanelProps) -> Html {
     };
     html! {
         <section {class} {style} role="group" aria-label={t!("logs.logs")} lang={display.lang}>
-            if !props.large { <div class="logs-head"><h2>{ title }</h2>{ lost.clone() }{ jump_to_latest }</div> }
+            if !props.large { <div class="logs-head"><h2>{ title }</h2>{ note }{ lost.clone() }{ jump_to_latest }</div> }
             <div class="log-table">
                 <div class="log-names"><span class="log-ruler" />{ Html::from_iter(cards().map(|card| rows.name(card))) }</div>
                 <div class="log-frame" ref={frame}>
@@ -172,6 +176,15 @@ pub fn Logs(props: &PanelProps) -> Html {
             { summary::table(&props.view) }
         </section>
     }
+}
+
+/// Whether a log has a `cluster info` entry among its last `count`. They make up most of a new
+/// cluster's log, where they could be taken for writes.
+fn shows_cluster_info(view: &ClusterView, count: u64) -> bool {
+    let nodes = view.nodes.iter().filter_map(|card| card.view.as_ref());
+    nodes
+        .flat_map(|node| node.log.entries.iter().rev().take(count as usize))
+        .any(|entry| entry.text == labels::CHANGE_SETTINGS)
 }
 
 /// Whether there is a column with each node's most recently modified key.
@@ -283,5 +296,17 @@ mod tests {
         assert!(lists(3, 3));
         assert!(!lists(SHOWN_KEYS + 1, SHOWN_KEYS));
         assert!(!lists(3, 0));
+    }
+
+    #[test]
+    fn cluster_info_is_explained_until_it_scrolls_away() {
+        let mut card = entry::tests::node(1, 4, &[1, 1, 1, 1]);
+        card.view.as_mut().unwrap().log.entries[1].text = labels::CHANGE_SETTINGS.to_string();
+        let view = ClusterView {
+            nodes: vec![card],
+            ..ClusterView::default()
+        };
+        assert!(shows_cluster_info(&view, 3));
+        assert!(!shows_cluster_info(&view, 2));
     }
 }
