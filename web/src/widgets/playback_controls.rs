@@ -43,7 +43,7 @@ impl Labels {
 pub fn buttons(dispatch: &Callback<Action>, playing: bool, labels: &Labels) -> Html {
     let button = |id: &'static str, text: &str, tooltip: &str, key: Shortcut, action: Action| {
         html! {
-            <button {id} class={(id == "play").then_some("primary")} title={shortcuts::tooltip(tooltip, key)}
+            <button {id} class={(id == "play" && !playing).then_some("primary")} title={shortcuts::tooltip(tooltip, key)}
                 aria-keyshortcuts={shortcuts::name(key)} onclick={dispatch.reform(move |_| action.clone())}>{ text }</button>
         }
     };
