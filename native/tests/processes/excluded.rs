@@ -100,12 +100,12 @@ async fn wiped_node_refuses_grpc_but_a_waiting_one_does_not() {
 
 #[test]
 fn removed_member_offers_only_http1_over_tls() {
-    let cluster = Cluster::reserve_addresses(2);
-    let node = |n, role| {
-        let flags = format!("--data n{n} --listen https://@{n} --tls-dir tls --disk-reserve 0");
-        cluster.launch(n, &format!("node {flags} {role}"))
+    let cluster = Cluster::reserve_addresses(3);
+    let node = |n| {
+        let flags = "--tls-dir tls --initial-cluster 1=@1,2=@2,3=@3";
+        cluster.launch_node(n, &format!("--listen https://@{n} {flags}"))
     };
-    let _nodes = [node(1, "--bootstrap"), node(2, "--id 2 --join https://@1")];
+    let _nodes = [1, 2, 3].map(node);
     let probe = "--cacert tls/ca.pem -w HTTP/%{http_version}:%{http_code} https://@2/healthz";
     cluster.expect_curl(probe, "HTTP/2:200");
     let cli = "--cacert tls/ca.pem --endpoint https://@1";
