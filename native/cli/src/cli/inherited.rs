@@ -79,15 +79,15 @@ pub fn is_suppressed(signal: c_int) -> bool {
     is_ignored(signal) || BLOCKED.contains(signal)
 }
 
-/// Makes a command start in the recorded state.
-pub fn pass_to(command: &mut Command) {
+/// Makes a command start in the recorded state, except that it does not ignore the signals in `heeded`.
+pub fn pass_to(command: &mut Command, heeded: &'static [c_int]) {
     // SAFETY: Between fork and exec, the closure makes only async-signal-safe calls and does not allocate.
     unsafe {
-        command.pre_exec(|| {
+        command.pre_exec(move || {
             let mut mask = zeroed();
             libc::sigemptyset(&raw mut mask);
             for signal in SIGNALS {
-                if IGNORED.contains(signal) {
+                if IGNORED.contains(signal) && !heeded.contains(&signal) {
                     libc::signal(signal, libc::SIG_IGN);
                 }
                 if BLOCKED.contains(signal) {

@@ -4,6 +4,7 @@ use super::running::Running;
 use super::wrapper::{on_terminal, pid};
 use crate::common::{Cluster, TIMEOUT, wait_blocking};
 use crate::launcher::PROGRAM;
+use raftwerk_launcher::Process;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::File;
@@ -125,7 +126,15 @@ fn stop_signal_is_not_lost_while_a_node_restarts_itself() {
         (4, Signal::TERM, 9),
     ] {
         let line = format!("node --data n{n} --listen @{n} --join @1 --disk-reserve 0");
-        let mut node = cluster.launch(n, &line);
+        // A script's `&` starts a command like this. The node still stops on SIGINT.
+        let mut command = cluster.command_line("sh", "-c");
+        command.arg(format!(
+            "trap '' INT; exec \"$0\" {}",
+            cluster.expand(&line)
+        ));
+        command.arg(PROGRAM);
+        let log = cluster.data(n).with_extension("log");
+        let mut node = Process::start(command, &log).unwrap();
         expect_serving(&cluster, n);
         let identity = std::fs::read(cluster.directory().join(format!("n{n}/identity.json")));
         let identity: Value = serde_json::from_slice(&identity.unwrap()).unwrap();

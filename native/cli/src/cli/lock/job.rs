@@ -71,7 +71,7 @@ impl Job {
     }
 
     fn spawn(mut command: Command) -> io::Result<Job> {
-        inherited::pass_to(&mut command);
+        inherited::pass_to(&mut command, &[]);
         #[cfg(target_os = "linux")]
         super::tether::tie_process(&mut command);
         descendants::adopt_orphans();

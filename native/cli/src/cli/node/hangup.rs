@@ -26,9 +26,7 @@ pub fn stop_with_terminal() -> io::Result<()> {
     let Ok(mut was_foreground) = is_foreground() else {
         return Ok(());
     };
-    // A script's `&` leaves the command in the script's process group, with SIGINT ignored.
-    let is_script_job = is_ignored(libc::SIGINT) && getpgrp() != getpid();
-    if is_script_job || is_suppressed(libc::SIGHUP) {
+    if is_script_job() || is_suppressed(libc::SIGHUP) {
         return Ok(());
     }
     let mut hangups = signal(SignalKind::hangup())?;
@@ -65,4 +63,9 @@ fn is_foreground() -> Result<bool, Errno> {
         Mode::empty(),
     )?;
     Ok(tcgetpgrp(terminal)? == getpgrp())
+}
+
+/// A script's `&` leaves the command in the script's process group, with SIGINT ignored.
+pub(super) fn is_script_job() -> bool {
+    is_ignored(libc::SIGINT) && getpgrp() != getpid()
 }

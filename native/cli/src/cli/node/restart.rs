@@ -3,7 +3,7 @@
 //! `exec` ends every thread, discards memory and closes all sockets and files without running any
 //! cleanup, as SIGKILL does. The process keeps its ID, so a shell or container sees no exit.
 
-use super::stop_signals::{Program, exec_unless_stopped};
+use super::stop_signals::{Program, SIGNALS, exec_unless_stopped};
 use crate::cli::config::piped;
 use crate::cli::inherited;
 use raftwerk_server::logging;
@@ -56,7 +56,8 @@ fn own_command() -> (Command, Program) {
     };
     command.arg0(name).args(argv);
     piped::pass_to(&mut command);
-    // `exec` would reset the signals that the node handles, and so undo `nohup`.
-    inherited::pass_to(&mut command);
+    // `exec` would reset the signals that the node handles, and so undo `nohup`. Ignoring a stop
+    // signal would discard a pending one.
+    inherited::pass_to(&mut command, &SIGNALS);
     (command, program)
 }

@@ -6,7 +6,7 @@
 
 #![allow(unsafe_code)]
 
-use crate::cli::inherited::is_ignored;
+use super::hangup::is_script_job;
 use libc::c_int;
 use std::io;
 use std::mem::zeroed;
@@ -18,7 +18,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
-const SIGNALS: [c_int; 2] = [libc::SIGTERM, libc::SIGINT];
+pub const SIGNALS: [c_int; 2] = [libc::SIGTERM, libc::SIGINT];
 
 /// Set by a handler. Tokio reports a signal only later, from another thread.
 static RECEIVED: AtomicBool = AtomicBool::new(false);
@@ -80,8 +80,12 @@ pub fn exec_unless_stopped(mut command: Command, program: Program) -> io::Error 
             if RECEIVED.load(SeqCst) {
                 libc::_exit(0);
             }
+            // The new process does not inherit an ignored SIGINT. It also outlives its terminal this way.
+            if is_script_job() {
+                libc::signal(libc::SIGHUP, libc::SIG_IGN);
+            }
             if program == Program::Replaced {
-                for signal in SIGNALS.into_iter().filter(|signal| !is_ignored(*signal)) {
+                for signal in SIGNALS {
                     libc::signal(signal, libc::SIG_DFL);
                 }
                 change_mask(libc::SIG_UNBLOCK);
