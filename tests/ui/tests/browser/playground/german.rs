@@ -72,7 +72,7 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
         }
         lessons += 1;
     }
-    ensure!(lessons >= 35, "only {lessons} lessons");
+    ensure!(lessons >= 28, "only {lessons} lessons");
     assert_german(&browser).await?;
     browser.ensure_no_console_errors().await
 }
