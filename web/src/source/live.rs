@@ -234,6 +234,13 @@ impl Live {
         self.build_view(with_logs_and_keys)
     }
 
+    /// The nodes' current state, without logs and keys, even while an earlier time is being viewed.
+    fn present(&self) -> ClusterView {
+        let with_details = false;
+        let aggregator = self.0.aggregator.borrow();
+        aggregator.view(self.latest_time(), with_details)
+    }
+
     /// The clients' current state, even while an earlier time is being viewed.
     #[must_use]
     pub fn clients(&self) -> Vec<ClientView> {

@@ -89,10 +89,9 @@ impl App {
             self.console.drafts = Drafts::default();
             self.stage.draft.take();
         }
-        let demo_key = self
-            .live_demo_key()
-            .filter(|_| !self.feed.view.nodes.is_empty());
-        self.console.demo_key.poll(demo_key);
+        let demo_key = self.live_demo_key();
+        let live = self.live();
+        self.console.demo_key.poll(demo_key, live.as_ref());
         // A user without the root role may only see keys, and so stays on the Data tab.
         self.console.shows_data |= self.cached_metrics().access == Access::KeysOnly;
         let mut shared = self.shared.borrow_mut();

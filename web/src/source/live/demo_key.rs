@@ -1,11 +1,14 @@
 //! Finds a key for Write to suggest that holds none of the user's data: `demo/x`, `demo/x2` and so on.
 
+use super::Live;
 use super::http::send;
 use super::requests::{Request, encode};
 use crate::base::browser::{real_now, store, stored};
 use crate::model::cluster::Capabilities;
+use crate::model::nodes::newest_leader;
 use raftwerk_sim::Op;
 use raftwerk_wire::client::ListPage;
+use raftwerk_wire::view::ClusterView;
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -52,25 +55,38 @@ impl DemoKeyCheck {
     }
 
     /// Checks a key once each time that it appears on the stage.
-    pub fn poll(&mut self, key: Option<String>) {
-        if self.key != key {
-            self.key.clone_from(&key);
-            // A pending response goes to the old cell.
-            self.state = Rc::default();
-        }
-        let is_due = match self.state.get() {
-            State::Failed { retry_at } => retry_at <= real_now(),
-            state => state == State::Unchecked,
-        };
-        if let Some(key) = key.filter(|_| is_due) {
+    pub fn poll(&mut self, key: Option<String>, live: Option<&Live>) {
+        let present = || live.map(Live::present).unwrap_or_default();
+        if let Some(key) = self.start_check(key, present, real_now()) {
             let state = self.state.clone();
-            state.set(State::Checking);
             wasm_bindgen_futures::spawn_local(async move {
                 let result = find_free(&key).await;
                 let retry_at = real_now() + RETRY_DELAY_MS;
                 state.set(result.unwrap_or(State::Failed { retry_at }));
             });
         }
+    }
+
+    /// Returns the key if its check starts now.
+    fn start_check(
+        &mut self,
+        key: Option<String>,
+        present: impl FnOnce() -> ClusterView,
+        now: f64,
+    ) -> Option<String> {
+        if self.key != key {
+            self.key.clone_from(&key);
+            // A pending response goes to the old cell.
+            self.state = Rc::default();
+        }
+        let is_due = match self.state.get() {
+            State::Failed { retry_at } => retry_at <= now,
+            state => state == State::Unchecked,
+        };
+        // Without a leader the read would fail, and the browser would log an error for each attempt.
+        let key = key.filter(|_| is_due && newest_leader(&present()).is_some())?;
+        self.state.set(State::Checking);
+        Some(key)
     }
 }
 
@@ -104,10 +120,11 @@ async fn find_free(key: &str) -> Option<State> {
 }
 
 async fn is_taken(key: &str) -> Option<bool> {
-    // Browsers log the 404 of a missing key as an error, so list it instead.
+    // Browsers log the 404 of a missing key as an error, so list it instead. A stale read
+    // could miss the user's value, and a node that has just started rejects it.
     let request = Request {
         method: "GET",
-        path: format!("v1/kv?prefix={}&limit=1&read=stale", encode(key)),
+        path: format!("v1/kv?prefix={}&limit=1", encode(key)),
         body: None,
     };
     let reply = send(&request)
@@ -123,4 +140,61 @@ async fn is_taken(key: &str) -> Option<bool> {
                 .lines()
                 .all(|line| line != format!("{key}={}", item.value))
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::entry::tests::running;
+    use raftwerk_core::trace::Role;
+    use raftwerk_wire::view::{NodeCondition, NodeView};
+
+    fn cluster(role: Role) -> ClusterView {
+        let node = NodeView {
+            role,
+            ..NodeView::default()
+        };
+        ClusterView {
+            nodes: vec![running(node)],
+            ..ClusterView::default()
+        }
+    }
+
+    fn starts(check: &mut DemoKeyCheck, view: &ClusterView) -> bool {
+        let key = Some("demo/x".to_string());
+        check
+            .start_check(key, || view.clone(), RETRY_DELAY_MS)
+            .is_some()
+    }
+
+    #[test]
+    fn checks_and_retries_wait_for_a_running_leader() {
+        let led = cluster(Role::Leader);
+        let mut crashed = led.clone();
+        crashed.nodes[0].condition = NodeCondition::Crashed;
+        let mut check = DemoKeyCheck::default();
+        for _ in 0..2 {
+            for view in [
+                &cluster(Role::Follower),
+                &cluster(Role::Candidate),
+                &crashed,
+            ] {
+                assert!(!starts(&mut check, view));
+            }
+            assert!(!starts(&mut check, &ClusterView::default()));
+            assert!(starts(&mut check, &led));
+            assert!(!starts(&mut check, &led));
+            check.state.set(State::Failed { retry_at: 0.0 });
+        }
+    }
+
+    #[test]
+    fn a_free_key_outlasts_an_election() {
+        let mut check = DemoKeyCheck::default();
+        assert!(starts(&mut check, &cluster(Role::Leader)));
+        check.state.set(State::Free(2));
+        assert!(!starts(&mut check, &cluster(Role::Candidate)));
+        assert!(!starts(&mut check, &cluster(Role::Leader)));
+        assert_eq!(check.suffix("demo/x"), "2");
+    }
 }
