@@ -38,7 +38,7 @@ const LONG_PAUSE: Span = Span::millis(1_000);
 /// second, and must outlast it.
 const TOLERABLE_PAUSE: Span = Span::millis(400);
 
-/// Bounds the work of one call of [`LeaseDeadlines::enter_term`].
+/// A pass over all leases runs in steps of this many, so that it cannot stall the event loop.
 const MAX_LEASES_PER_STEP: usize = 4_096;
 
 /// The expiry deadline of each lease.
@@ -46,6 +46,8 @@ const MAX_LEASES_PER_STEP: usize = 4_096;
 pub(crate) struct LeaseDeadlines {
     /// The term of the last applied entry.
     applied_term: u64,
+    /// Set while leases of a snapshot, import or key migration may still lack a deadline.
+    tracking: Option<Tracking>,
     /// While [`LeaseDeadlines::enter_term`] is unfinished: the next lease that it visits.
     next_to_visit: Option<i64>,
     /// Whether a checkpoint of `applied_term` was applied. A checkpoint is a log entry that tells
@@ -67,6 +69,14 @@ pub(crate) struct LeaseDeadlines {
     /// leases that several groups share through `main`, so those leases must not expire during its
     /// outages.
     pub availability: shared::Availability,
+}
+
+/// An unfinished pass that gives the store's leases a deadline. No entry is applied meanwhile.
+#[derive(Clone, Copy, Debug, Default)]
+struct Tracking {
+    last_visited: Option<i64>,
+    /// The last entry of the snapshot that brought the leases, if one did.
+    snapshot: Option<LogId>,
 }
 
 /// A microsecond clock that pauses while there is no leader.
@@ -110,21 +120,17 @@ struct LeaderState {
 impl LeaseDeadlines {
     /// Resets the deadlines after loading a snapshot whose last entry is `last`. A snapshot has no
     /// deadlines, so every lease counts as possibly renewed.
-    pub fn load(&mut self, store: &Store, last: LogId) {
+    pub fn load(&mut self, last: LogId) {
         self.applied_term = last.term.0;
         self.next_to_visit = None;
         self.has_checkpoint = false;
         self.deadlines.clear();
         self.grant_indexes.clear();
         self.renewed.clear();
-        for lease in store.leases().map(|lease| lease.id) {
-            // Deadline 0 is a placeholder that never takes effect. This member can expire leases
-            // only as the leader of a later term, and `enter_term` first restarts the TTL of every
-            // lease in `renewed`.
-            self.deadlines.insert(lease, 0);
-            self.grant_indexes.insert(lease, last.index.0);
-            self.renewed.insert(lease);
-        }
+        self.tracking = Some(Tracking {
+            last_visited: None,
+            snapshot: Some(last),
+        });
         // This member may have been elected while it was loading the snapshot. Its state as leader
         // then describes the old store.
         self.rebuild_expiry_queue();
@@ -216,6 +222,9 @@ impl LeaseDeadlines {
     ///
     /// Returns false if more leases remain. The entry must then wait for another call.
     pub fn enter_term(&mut self, term: u64, store: &Store, now: Time) -> bool {
+        if !self.continue_tracking(store, now) {
+            return false;
+        }
         if term == self.applied_term {
             return true;
         }
@@ -294,9 +303,41 @@ impl LeaseDeadlines {
     }
 
     fn track_new_leases(&mut self, store: &Store, now: Time) {
-        for lease in store.leases() {
-            self.track_if_new(lease.id, store, now);
+        self.tracking = Some(Tracking::default());
+        self.continue_tracking(store, now);
+    }
+
+    /// Takes one step of each unfinished pass over all leases. Call in every loop iteration.
+    pub fn continue_passes(&mut self, store: &Store, now: Time) {
+        self.continue_tracking(store, now);
+        self.continue_extension(store);
+    }
+
+    /// Returns whether every lease has a deadline now.
+    fn continue_tracking(&mut self, store: &Store, now: Time) -> bool {
+        let Some(mut tracking) = self.tracking else {
+            return true;
+        };
+        let mut leases = store.leases_after(tracking.last_visited);
+        for lease in leases
+            .by_ref()
+            .take(MAX_LEASES_PER_STEP)
+            .map(|lease| lease.id)
+        {
+            tracking.last_visited = Some(lease);
+            let Some(last) = tracking.snapshot else {
+                self.track_if_new(lease, store, now);
+                continue;
+            };
+            // Deadline 0 is a placeholder that never takes effect. This member can expire leases
+            // only as the leader of a later term, and `enter_term` first restarts the TTL of every
+            // lease in `renewed`.
+            self.set_deadline(lease, 0);
+            self.grant_indexes.insert(lease, last.index.0);
+            self.renewed.insert(lease);
         }
+        self.tracking = leases.next().map(|_| tracking);
+        self.tracking.is_none()
     }
 
     /// Forgets the leases that an applied command has removed from the store.
@@ -435,11 +476,12 @@ impl LeaseDeadlines {
     }
 
     /// The remaining TTL, rounded down to seconds.
-    pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
-        let deadline = self.deadlines.get(&lease);
-        deadline.map_or(0, |deadline| {
-            deadline.saturating_sub(self.clock.at(now)) / 1_000_000
-        })
+    pub fn seconds_left(&self, lease: i64, store: &Store, now: Time) -> u64 {
+        match self.deadlines.get(&lease) {
+            Some(deadline) => deadline.saturating_sub(self.clock.at(now)) / 1_000_000,
+            // The TTL of a lease that has just arrived has not started yet.
+            None => store.lease(lease).map_or(0, |lease| lease.seconds),
+        }
     }
 
     /// Takes a batch of expired leases from the queue. They can no longer be renewed.

@@ -140,7 +140,7 @@ impl<C> Replica<C> {
         let last = snapshot.map_or(LogId::new(0, 0), |meta| meta.last);
         let applied = last.index;
         let mut leases = LeaseDeadlines::default();
-        leases.load(&store, last);
+        leases.load(last);
         Replica {
             options,
             retention: options.retention,
@@ -264,6 +264,7 @@ impl<C> Replica<C> {
             }
         }
         self.tick_leases(now);
+        self.leases.continue_passes(&self.store, now);
         self.expire_leases(now, host);
         self.compact(now, host);
         self.evict_log();

@@ -6,9 +6,9 @@
 //!
 //! Clients cannot renew while `main` has no leader, so every copy gets a full TTL after such an outage.
 
-use super::LeaseDeadlines;
+use super::{LeaseDeadlines, MAX_LEASES_PER_STEP};
 use raftwerk_core::{Span, Time};
-use raftwerk_kv::{Command, Lease, LeaseLog, LeaseStep, SharedLease, Store};
+use raftwerk_kv::{Command, LeaseLog, LeaseStep, SharedLease, Store};
 use std::collections::BTreeSet;
 
 /// The most records read, or leases expired, at once.
@@ -49,6 +49,7 @@ pub(super) struct SharedLeaseState {
     last_read_sequence: u64,
     /// The end of the last outage of `main` that the deadlines account for.
     outage_end: Time,
+    extension: Option<Extension>,
     /// Leases whose deadline has passed, and that wait for `main` to end them. They have left the
     /// expiry queue.
     pub overdue: BTreeSet<i64>,
@@ -57,9 +58,12 @@ pub(super) struct SharedLeaseState {
     expires_locally: bool,
 }
 
-/// The leases of which other groups may have copies.
-fn shared_leases(store: &Store) -> impl Iterator<Item = Lease> {
-    store.leases().filter(|lease| lease.copies.is_some())
+/// An unfinished pass that extends each shared lease to a full TTL. None may expire meanwhile.
+#[derive(Clone, Copy, Debug)]
+struct Extension {
+    last_visited: Option<i64>,
+    /// The start of that TTL, on the lease clock.
+    start: u64,
 }
 
 impl LeaseDeadlines {
@@ -71,9 +75,31 @@ impl LeaseDeadlines {
             return;
         }
         self.leader.shared.outage_end = outage_end;
-        for lease in shared_leases(store) {
+        self.extend_from(outage_end, store);
+    }
+
+    fn extend_from(&mut self, start: Time, store: &Store) {
+        let extension = &mut self.leader.shared.extension;
+        let unfinished_start = extension.map_or(0, |unfinished| unfinished.start);
+        *extension = Some(Extension {
+            last_visited: None,
+            start: self.clock.at(start).max(unfinished_start),
+        });
+        self.continue_extension(store);
+    }
+
+    pub(super) fn continue_extension(&mut self, store: &Store) {
+        let Some(mut extension) = self.leader.shared.extension else {
+            return;
+        };
+        let mut leases = store.leases_after(extension.last_visited);
+        for lease in leases.by_ref().take(MAX_LEASES_PER_STEP) {
+            extension.last_visited = Some(lease.id);
+            if lease.copies.is_none() {
+                continue;
+            }
             let ttl = lease.seconds.saturating_mul(1_000_000);
-            let extended_deadline = self.clock.at(outage_end).saturating_add(ttl);
+            let extended_deadline = extension.start.saturating_add(ttl);
             if self
                 .deadlines
                 .get(&lease.id)
@@ -83,6 +109,7 @@ impl LeaseDeadlines {
                 self.set_deadline(lease.id, extended_deadline);
             }
         }
+        self.leader.shared.extension = leases.next().map(|_| extension);
     }
 
     /// Reads the new records of the lease log: a table in the store of `main` with the renewals and
@@ -98,16 +125,14 @@ impl LeaseDeadlines {
         // that one exists, it may hold renewals that this group has not read.
         self.leader.shared.expires_locally = false;
         let mut ended = Vec::new();
-        if !self.leads_applied_term() {
+        if !self.leads_applied_term() || self.tracking.is_some() {
             return ended;
         }
         // The log has dropped records that this leader never read. Any of them may have been a
         // renewal, so restart every shared lease.
         if self.leader.shared.last_read_sequence < log.truncated() {
             self.leader.shared.last_read_sequence = log.truncated();
-            for lease in shared_leases(store) {
-                self.restart_ttl(&lease, now);
-            }
+            self.extend_from(now, store);
         }
         for record in log
             .after(self.leader.shared.last_read_sequence)
@@ -138,7 +163,7 @@ impl LeaseDeadlines {
     /// them in `expired` for this group to revoke.
     pub fn defer_shared_to_main(&mut self, expired: &mut Vec<i64>, store: &Store) {
         let state = &mut self.leader.shared;
-        if !std::mem::take(&mut state.expires_locally) {
+        if !std::mem::take(&mut state.expires_locally) || state.extension.is_some() {
             let shared = expired.extract_if(.., |id| store.shared_lease(*id).is_some());
             state.overdue.extend(shared);
         }
@@ -151,10 +176,11 @@ impl LeaseDeadlines {
         let SharedLeaseState {
             last_read_sequence,
             overdue,
+            extension,
             ..
         } = &self.leader.shared;
         let leases = overdue.iter().filter_map(|id| store.shared_lease(*id));
-        (!overdue.is_empty()).then(|| Command::SharedLeases {
+        (!overdue.is_empty() && extension.is_none()).then(|| Command::SharedLeases {
             step: LeaseStep::Expire {
                 seen: *last_read_sequence,
             },

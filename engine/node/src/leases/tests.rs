@@ -2,7 +2,7 @@
 
 use super::*;
 use raftwerk_core::Term;
-use raftwerk_kv::{Command, LeaseStep, Request, SharedLease};
+use raftwerk_kv::{Command, Copies, ImportStep, LeaseStep, Request, SharedLease};
 
 const LEASE: Lease = Lease::new(7, 10);
 const ELECTION_TIMEOUT: Span = Span::millis(8_000);
@@ -65,7 +65,7 @@ impl Member {
     /// Elects this member, and returns the seconds that the lease then has left.
     fn ttl_after_election(&mut self, term: Term, now: Time) -> u64 {
         self.elect(term, now);
-        self.deadlines.seconds_left(LEASE.id, now)
+        self.deadlines.seconds_left(LEASE.id, &self.store, now)
     }
 }
 
@@ -126,7 +126,7 @@ fn only_the_first_renewal_of_a_term_waits_for_the_log() {
     member.commit(checkpoint, at(1));
     assert!(member.deadlines.renew(&LEASE, at(5)));
     assert_eq!(member.deadlines.pending_checkpoint(), None);
-    assert_eq!(member.deadlines.seconds_left(7, at(6)), 9);
+    assert_eq!(member.deadlines.seconds_left(7, &member.store, at(6)), 9);
 }
 
 /// The leader has logged the remaining TTLs for its successor, and a renewal then arrives. The
@@ -159,7 +159,8 @@ fn snapshot_restarts_ttl_unless_checkpointed() {
     // the snapshot, so it may describe an earlier lease with this ID and is ignored.
     for (applied, remaining) in [(1, 2), (0, 10)] {
         let mut member = Member::new();
-        member.deadlines.load(&member.store, LogId::new(1, 1));
+        member.deadlines.load(LogId::new(1, 1));
+        member.deadlines.enter_term(1, &member.store, at(0));
         let times = vec![(7, at(3).0)];
         member.apply(
             &LeaseCheckpoint::RemainingTtls { applied, times }.encode(),
@@ -210,7 +211,7 @@ fn snapshot_resets_leader_deadlines() {
     member
         .deadlines
         .tick(Some(2), Some(at(5)), ELECTION_TIMEOUT);
-    member.deadlines.load(&member.store, LogId::new(1, 1));
+    member.deadlines.load(LogId::new(1, 1));
     assert_eq!(member.ttl_after_election(Term(2), at(5)), 10);
     assert!(member.deadlines.pop_expired(at(14)).is_empty());
     assert_eq!(member.deadlines.pop_expired(at(15)), [7]);
@@ -246,23 +247,112 @@ fn an_import_rereads_the_lease_log() {
     assert_eq!(expiry_step(deadlines), LeaseStep::Expire { seen: 0 });
 }
 
+/// A pass over this many leases takes three steps.
+const MANY: usize = 2 * MAX_LEASES_PER_STEP + 1;
+
+impl Member {
+    /// The leader of term 2, which has just imported [`MANY`] shared leases at time 0.
+    fn after_large_import() -> Member {
+        let mut member = Member::new();
+        member.elect(Term(2), at(0));
+        let anchors = vec![b"a"[..].into()];
+        let copies = Some(Copies { mark: 1, anchors }.into());
+        let lease = |id| Lease {
+            copies: copies.clone(),
+            ..Lease::new(id, 10)
+        };
+        let leases = Vec::from_iter((1..=MANY as i64).map(lease));
+        let chunks = leases.chunks(1_000).map(|leases| ImportStep::Add {
+            leases: leases.to_vec(),
+            items: Vec::new(),
+        });
+        let finish = ImportStep::Finish {
+            keys: 0,
+            revision: 0,
+        };
+        for step in [ImportStep::Begin]
+            .into_iter()
+            .chain(chunks)
+            .chain([finish])
+        {
+            let import = Request::from(Command::Import { id: 1, step });
+            member.apply(&import.encode(), at(0));
+        }
+        member
+    }
+
+    /// Returns the number of steps that it takes until an entry of `term` can be applied.
+    fn steps_to_enter(&mut self, term: u64, now: Time) -> usize {
+        let is_done = |_: &usize| self.deadlines.enter_term(term, &self.store, now);
+        (1..).find(is_done).unwrap()
+    }
+
+    /// Returns the number of leases that have expired since the last call.
+    fn expire(&mut self, now: Time) -> usize {
+        let batches = std::iter::repeat_with(|| {
+            let mut expired = self.deadlines.pop_expired(now);
+            let count = expired.len();
+            self.deadlines
+                .defer_shared_to_main(&mut expired, &self.store);
+            count
+        });
+        batches.take_while(|count| *count > 0).sum()
+    }
+}
+
+#[test]
+fn imported_leases_get_their_deadlines_in_steps() {
+    let mut member = Member::after_large_import();
+    let Member { deadlines, store } = &mut member;
+    assert_eq!(deadlines.deadlines.len(), MAX_LEASES_PER_STEP);
+    assert_eq!(deadlines.seconds_left(MANY as i64, store, at(1)), 10);
+    // No further entry is needed.
+    deadlines.continue_passes(store, at(0));
+    deadlines.continue_passes(store, at(0));
+    assert_eq!((member.expire(at(9)), member.expire(at(10))), (0, MANY));
+}
+
 /// The previous leader logged no checkpoint, so every TTL restarts.
 #[test]
 fn new_term_visits_many_leases_in_steps() {
-    let mut member = Member::new();
-    let count = 2 * MAX_LEASES_PER_STEP + 1;
-    for lease in 1..=count as i64 {
-        let grant = Command::GrantLease { lease, seconds: 10 };
-        member.apply(&Request::from(grant).encode(), at(0));
-    }
+    let mut member = Member::after_large_import();
+    assert_eq!(member.steps_to_enter(2, at(0)), 2);
+    member.deadlines.has_checkpoint = false;
     let Member { deadlines, store } = &mut member;
-    deadlines.tick(Some(2), Some(at(5)), ELECTION_TIMEOUT);
+    deadlines.tick(Some(3), Some(at(5)), ELECTION_TIMEOUT);
+    assert!(!deadlines.enter_term(3, store, at(5)));
+    assert_eq!(member.expire(Time::NEVER), 0);
+    assert_eq!(member.steps_to_enter(3, at(5)), 2);
+    assert_eq!((member.expire(at(14)), member.expire(at(15))), (0, MANY));
+}
+
+#[test]
+fn leases_of_a_snapshot_get_their_deadlines_in_steps() {
+    let mut member = Member::after_large_import();
+    member.deadlines.tick(None, Some(at(5)), ELECTION_TIMEOUT);
+    member.deadlines.load(LogId::new(2, 2));
+    assert_eq!(member.steps_to_enter(2, at(5)), 3);
+    member.apply(&checkpoint_renewing(&[]), at(5));
+    member
+        .deadlines
+        .tick(Some(3), Some(at(6)), ELECTION_TIMEOUT);
+    assert_eq!(member.steps_to_enter(3, at(6)), 3);
+    assert_eq!((member.expire(at(15)), member.expire(at(16))), (0, MANY));
+}
+
+#[test]
+fn no_shared_lease_ends_while_an_outage_extends_them_in_steps() {
+    let mut member = Member::after_large_import();
+    member.steps_to_enter(2, at(0));
+    assert_eq!(member.expire(at(20)), MANY);
+    let Member { deadlines, store } = &mut member;
+    assert!(deadlines.shared_expiry(store).is_some());
+    deadlines.extend_after_outage(at(20), store);
     for _ in 0..2 {
-        assert!(!deadlines.enter_term(2, store, at(5)));
-        assert!(deadlines.pop_expired(Time::NEVER).is_empty());
+        assert!(!deadlines.leader.shared.overdue.is_empty());
+        assert_eq!(deadlines.shared_expiry(store), None);
+        deadlines.continue_passes(store, at(21));
     }
-    assert!(deadlines.enter_term(2, store, at(5)));
-    assert!(deadlines.pop_expired(at(14)).is_empty());
-    let batches = std::iter::repeat_with(|| deadlines.pop_expired(at(15)).len());
-    assert_eq!(batches.take_while(|batch| *batch > 0).sum::<usize>(), count);
+    assert_eq!((member.expire(at(29)), member.expire(at(30))), (0, MANY));
+    assert!(member.deadlines.shared_expiry(&member.store).is_some());
 }

@@ -15,7 +15,7 @@ impl<C> Replica<C> {
     /// A lease's remaining TTL in seconds. Only valid with a permit for [`ReadSubject::LeaseTtls`].
     #[must_use]
     pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
-        self.leases.seconds_left(lease, now)
+        self.leases.seconds_left(lease, &self.store, now)
     }
 
     /// Drops waiting renewals and transfers whose callers are gone. The core does not hold these

@@ -108,7 +108,7 @@ impl<C> Replica<C> {
         self.applied = last.index;
         self.snapshots.log_bytes = 0;
         self.snapshots.evict_at_bytes = None;
-        self.leases.load(&store, last);
+        self.leases.load(last);
         self.raft.applied(now, self.applied);
         load_settings(&mut self.settings, &store);
         let old = std::mem::replace(&mut self.store, store);
