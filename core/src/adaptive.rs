@@ -65,8 +65,8 @@ pub(crate) struct Adaptive {
     hung_at: Time,
     /// How long the latest completed write took.
     sync_latency: Span,
-    /// When this process last resumed. A write that spans a pause says nothing about the disk.
-    resumed_at: Time,
+    /// How long this process was paused during the oldest pending write.
+    write_paused: Span,
     /// On a candidate, when it repeats its unanswered requests.
     resend_at: Time,
     /// The running election timer is extended by this much when it expires.
@@ -87,7 +87,7 @@ impl Hash for Adaptive {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         if self.enabled {
             (self.leaderless_terms, self.base_timeout, &self.unsynced).hash(hasher);
-            (self.hung_at, self.sync_latency, self.resumed_at).hash(hasher);
+            (self.hung_at, self.sync_latency, self.write_paused).hash(hasher);
             (self.resend_at, self.grace).hash(hasher);
         }
     }
@@ -188,7 +188,9 @@ impl Raft {
         if !self.adaptive.enabled {
             return;
         }
-        self.adaptive.resumed_at = self.now;
+        if self.durability.in_flight() > 0 {
+            self.adaptive.write_paused = Span(self.adaptive.write_paused.0.saturating_add(pause.0));
+        }
         let quorum_contact = self.quorum_contact();
         if let State::Leader(leading) = &mut self.state {
             leading.silence_counts_from = self.now.min(quorum_contact + pause);
@@ -362,10 +364,8 @@ impl Raft {
         if !self.adaptive.enabled {
             return;
         }
-        let issued_at = issued_at.unwrap_or(self.now);
-        if issued_at >= self.adaptive.resumed_at {
-            self.adaptive.sync_latency = self.now.since(issued_at);
-        }
+        let paused = std::mem::take(&mut self.adaptive.write_paused);
+        self.adaptive.sync_latency = self.now.since(issued_at.unwrap_or(self.now) + paused);
         self.restart_hung_timer();
         let unsynced = &mut self.adaptive.unsynced;
         let synced = unsynced.partition_point(|batch| batch.last <= self.durability.index);

@@ -27,7 +27,9 @@ pub(super) struct AdaptiveState {
     waiting_since: Time,
     /// When the write that has just completed was issued.
     completed_write: Option<Time>,
-    /// How long the latest completed write took.
+    /// How long the node was paused during its oldest pending write.
+    write_paused: Span,
+    /// How long the latest completed write took, without those pauses.
     sync_latency: Span,
     /// On a leader, its appends that are not on its own disk yet, oldest first.
     unsynced: VecDeque<Append>,
@@ -97,7 +99,7 @@ impl Checks {
         }
         let state = self.adaptive_states.entry(view.id()).or_default();
         if let Some(issued_at) = state.completed_write.take() {
-            state.sync_latency = now.since(issued_at);
+            state.sync_latency = now.since(issued_at + std::mem::take(&mut state.write_paused));
             state.waiting_since = now;
         } else if state.unsynced.is_empty() {
             state.waiting_since = now;
@@ -148,7 +150,11 @@ impl Checks {
     }
 
     pub(super) fn postpone_resignation(&mut self, node: NodeId, pause: Span) {
+        let pending = self.pending_writes.get(node.0 as usize - 1);
         let state = self.adaptive_states.entry(node).or_default();
+        if pending.is_some_and(|writes| !writes.is_empty()) {
+            state.write_paused = Span(state.write_paused.0 + pause.0);
+        }
         state.waiting_since = state.waiting_since + pause;
         for append in &mut state.unsynced {
             append.deadline = append.deadline + pause;
