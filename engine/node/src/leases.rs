@@ -39,7 +39,7 @@ const LONG_PAUSE: Span = Span::millis(1_000);
 const TOLERABLE_PAUSE: Span = Span::millis(400);
 
 /// A pass over all leases runs in steps of this many, so that it cannot stall the event loop.
-const MAX_LEASES_PER_STEP: usize = 4_096;
+pub(crate) const MAX_LEASES_PER_STEP: usize = 4_096;
 
 /// The expiry deadline of each lease.
 #[derive(Clone, Debug, Default)]
@@ -311,6 +311,12 @@ impl LeaseDeadlines {
     pub fn continue_passes(&mut self, store: &Store, now: Time) {
         self.continue_tracking(store, now);
         self.continue_extension(store);
+    }
+
+    /// Whether a pass has begun, and needs more steps.
+    pub fn is_in_pass(&self) -> bool {
+        let last_tracked = self.tracking.and_then(|tracking| tracking.last_visited);
+        last_tracked.is_some() || self.leader.shared.extension.is_some()
     }
 
     /// Returns whether every lease has a deadline now.

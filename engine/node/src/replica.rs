@@ -103,6 +103,8 @@ pub struct Replica<C> {
     waiting_renewals: Vec<(C, i64, ReadPermit)>,
     /// When those were last retried, and [`LeaseDeadlines::changed_at`] at that time.
     renewals_retried: (Time, u64),
+    /// How many of them that retry has not reached yet.
+    renewals_to_retry: usize,
     replies: VecDeque<(C, Reply)>,
     /// At the leader: the unapplied entries that may change who is allowed to modify a lease.
     pending_changes: PendingChanges,
@@ -156,6 +158,7 @@ impl<C> Replica<C> {
             committed: VecDeque::new(),
             awaiting_apply: Vec::new(),
             waiting_renewals: Vec::new(),
+            renewals_to_retry: 0,
             renewals_retried: (Time(0), 0),
             replies: VecDeque::new(),
             pending_changes: PendingChanges::default(),
@@ -393,6 +396,9 @@ impl<C> Replica<C> {
     /// When the replica must run next.
     #[must_use]
     pub fn deadline(&self) -> Time {
+        if self.halted.is_none() && (self.leases.is_in_pass() || self.renewals_to_retry > 0) {
+            return Time(0);
+        }
         self.timer().min(self.batcher.deadline())
     }
 

@@ -268,7 +268,8 @@ impl EventLoop {
         };
         iteration.run(batch, &mut self.pauses);
         // A replica that hit its limit of keys per iteration has more to apply, so it runs again.
-        // So does one with more watches to wake. Otherwise it waits for its next timer, or until subscribers are due a view of its state.
+        // So does one with more watches to wake. Otherwise it waits for its next timer, or
+        // until subscribers are due a view of its state.
         let has_work = driver.host.budget.is_exhausted() || driver.has_watches_to_wake;
         driver.due = match has_work {
             true => IMMEDIATELY,

@@ -49,7 +49,7 @@ pub(super) struct SharedLeaseState {
     last_read_sequence: u64,
     /// The end of the last outage of `main` that the deadlines account for.
     outage_end: Time,
-    extension: Option<Extension>,
+    pub extension: Option<Extension>,
     /// Leases whose deadline has passed, and that wait for `main` to end them. They have left the
     /// expiry queue.
     pub overdue: BTreeSet<i64>,
@@ -60,7 +60,7 @@ pub(super) struct SharedLeaseState {
 
 /// An unfinished pass that extends each shared lease to a full TTL. None may expire meanwhile.
 #[derive(Clone, Copy, Debug)]
-struct Extension {
+pub(super) struct Extension {
     last_visited: Option<i64>,
     /// The start of that TTL, on the lease clock.
     start: u64,

@@ -307,8 +307,10 @@ fn imported_leases_get_their_deadlines_in_steps() {
     assert_eq!(deadlines.deadlines.len(), MAX_LEASES_PER_STEP);
     assert_eq!(deadlines.seconds_left(MANY as i64, store, at(1)), 10);
     // No further entry is needed.
-    deadlines.continue_passes(store, at(0));
-    deadlines.continue_passes(store, at(0));
+    for needs_more in [true, false] {
+        deadlines.continue_passes(store, at(0));
+        assert_eq!(deadlines.is_in_pass(), needs_more);
+    }
     assert_eq!((member.expire(at(9)), member.expire(at(10))), (0, MANY));
 }
 

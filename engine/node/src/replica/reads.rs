@@ -3,6 +3,7 @@
 
 use super::Replica;
 use crate::host::{Accepted, Host};
+use crate::leases::MAX_LEASES_PER_STEP;
 use crate::request::{ReadError, ReadPermit, ReadSubject, Reply};
 use crate::waiting::RequestState;
 use raftwerk_core::{Index, ReadPath, Refusal, Span, Ticket, Time};
@@ -21,8 +22,12 @@ impl<C> Replica<C> {
     /// Drops waiting renewals and transfers whose callers are gone. The core does not hold these
     /// requests, so its limits and timeouts do not apply.
     pub(crate) fn drop_abandoned(&mut self, is_gone: impl Fn(&C) -> bool) {
+        // Retries move the others to the front.
+        let first = ..self.waiting_renewals.len().min(MAX_LEASES_PER_STEP);
+        let is_abandoned = |(caller, ..): &mut (C, _, _)| is_gone(caller);
         self.waiting_renewals
-            .retain(|(caller, ..)| !is_gone(caller));
+            .extract_if(first, is_abandoned)
+            .for_each(drop);
         self.pending_transfer
             .take_if(|transfer| is_gone(&transfer.caller));
     }
@@ -126,15 +131,18 @@ impl<C> Replica<C> {
     /// that entry and keep the lease.
     pub(super) fn retry_waiting_renewals(&mut self, now: Time) {
         let (retried_at, changed_at) = self.renewals_retried;
-        let leads = self.leases.is_caught_up_leader(self.raft.view().term().0);
-        if leads
-            && changed_at == self.leases.changed_at
-            && now.since(retried_at) < RENEWAL_RETRY_INTERVAL
-        {
-            return;
+        let is_due = !self.leases.is_caught_up_leader(self.raft.view().term().0)
+            || changed_at != self.leases.changed_at
+            || now.since(retried_at) >= RENEWAL_RETRY_INTERVAL;
+        let waiting = self.waiting_renewals.len();
+        if is_due && self.renewals_to_retry == 0 {
+            self.renewals_retried = (now, self.leases.changed_at);
+            self.renewals_to_retry = waiting;
         }
-        self.renewals_retried = (now, self.leases.changed_at);
-        for (caller, id, permit) in std::mem::take(&mut self.waiting_renewals) {
+        let remaining = self.renewals_to_retry.min(waiting);
+        let step = remaining.min(MAX_LEASES_PER_STEP);
+        self.renewals_to_retry = remaining - step;
+        for (caller, id, permit) in Vec::from_iter(self.waiting_renewals.drain(..step)) {
             self.finish_read(now, ReadSubject::Renewal(id), permit, caller);
         }
     }

@@ -171,3 +171,19 @@ fn lease_does_not_expire_while_its_renewal_awaits_confirmation() {
     assert!(is_permitted(&harness.run().or_else(|| harness.run())));
     assert_eq!(harness.replica.seconds_left(7, harness.now), 10);
 }
+
+#[test]
+fn many_waiting_renewals_are_retried_in_steps() {
+    let mut harness = Harness::with_lease();
+    harness.renew_late();
+    let replica = &mut harness.replica;
+    let renewal = replica.waiting_renewals[0];
+    let count = 2 * crate::leases::MAX_LEASES_PER_STEP + 1;
+    replica.waiting_renewals = vec![renewal; count];
+    let now = harness.now + Span::millis(50);
+    for is_finished in [false, false, true] {
+        replica.retry_waiting_renewals(now);
+        assert_eq!(replica.deadline() > Time(0), is_finished);
+        assert_eq!(replica.waiting_renewals.len(), count);
+    }
+}
