@@ -201,4 +201,17 @@ async fn watches_are_refused_before_they_fill_a_node() {
         }
     };
     assert!(matches!(error, CallError::Status(status) if status.code == Code::Unavailable));
+
+    // A stream without a watch would keep its connection beyond the limit, so it ends.
+    let mut admitted = Vec::new();
+    let (_requests, mut responses) = loop {
+        let (mut requests, mut responses) = client.try_grpc(WATCH).await.unwrap();
+        requests.send(&watch(long_key(count), 0)).await;
+        if response::<pb::WatchResponse>(&mut responses).await.canceled {
+            break (requests, responses);
+        }
+        admitted.push((requests, responses));
+    };
+    let end = timeout(TIMEOUT, responses.next()).await.unwrap();
+    assert!(matches!(end, Err(CallError::Status(status)) if status.code == Code::Unavailable));
 }

@@ -49,6 +49,9 @@ const WATCHES_PER_STEP: usize = 256;
 /// A client that has moved to this node resumes its watches within this time.
 const RESUME_TIME: Duration = Duration::from_secs(30);
 
+/// Like [`BUSY`], but with the code after which clients open a new stream.
+const TRY_ELSEWHERE: Status = Code::Unavailable.with_static("etcdserver: too many requests");
+
 /// The watches of one stream.
 struct WatchStream {
     call: EtcdCall,
@@ -75,6 +78,8 @@ struct WatchStream {
     timer: Interval,
     /// When the stream was opened, as long as all its watches have had a start revision.
     resuming_since: Option<Instant>,
+    /// Whether the stream must end, because there was no memory for its first watch.
+    is_refused: bool,
     /// Whether any watch has requested progress notifications. Otherwise the timer is not needed.
     has_progress_watches: bool,
     /// The watches that started after the store's revision, as (`after`, ID).
@@ -125,6 +130,7 @@ pub fn watch(
         progress_attempts_left: 0,
         timer,
         resuming_since: Some(Instant::now()),
+        is_refused: false,
         has_progress_watches: false,
         future_starts: BTreeSet::new(),
         closed: async move { group.closed().await }.boxed().fuse(),
@@ -151,6 +157,9 @@ impl WatchStream {
             }
             if self.closed.is_terminated() {
                 return Err(STOPPED);
+            }
+            if self.is_refused {
+                return Err(TRY_ELSEWHERE);
             }
             // A queued request runs only while no update of the permissions is in progress.
             if self.permission_sync.is_terminated()
@@ -319,10 +328,13 @@ impl WatchStream {
             Err(status) if status.code == Code::Unavailable => return Err(status),
             // A client never resumes a cancelled watch, but another member may have the capacity.
             Err(status) if status == BUSY && self.may_resume_elsewhere() => {
-                let code = Code::Unavailable;
-                return Err(Status { code, ..status });
+                return Err(TRY_ELSEWHERE);
             }
-            Err(status) => return Ok(self.rejection(&reason(status))),
+            Err(status) => {
+                // Nothing pays for the memory of a stream without watches.
+                self.is_refused = status == BUSY && self.watches.is_empty();
+                return Ok(self.rejection(&reason(status)));
+            }
         };
         let id = match request.watch_id {
             // The client leaves the choice of ID to the server.
