@@ -416,4 +416,17 @@ mod tests {
         }
         assert_eq!(clients.view(100)[1].done.len(), MAX_COMPLETED);
     }
+
+    #[test]
+    fn pending_operation_outlives_many_finished_ones() {
+        let mut clients = ClientTable::default();
+        let pending = clients.start(0, OTHER_CLIENT + 1, NODE, &op()).unwrap();
+        for now in 0..100 {
+            let request_id = clients.start(now, OTHER_CLIENT, NODE, &op()).unwrap();
+            clients.complete(now, OTHER_CLIENT, request_id, "done".into(), "ok");
+        }
+        assert!(clients.view(100)[2].current.is_some());
+        clients.complete(100, OTHER_CLIENT + 1, pending, "done".into(), "ok");
+        assert_eq!(clients.view(100)[2].done.len(), 1);
+    }
 }

@@ -138,4 +138,27 @@ mod tests {
             assert_eq!(clock.to_timeline(unix_time * SECOND), moment * SECOND);
         }
     }
+
+    #[test]
+    fn alignment_outlives_many_slow_responses_and_sleeps_are_bounded() {
+        let mut clock = WallClock::new(0);
+        let count = 2 * MAX_ALIGNMENTS as u64;
+        clock.align(SECOND, 0);
+        clock.align(2 * SECOND, 600 * signed(SECOND));
+        for round in 2..count {
+            clock.align(2 * round * SECOND, 590 * signed(SECOND));
+            clock.align((2 * round + 1) * SECOND, 600 * signed(SECOND));
+        }
+        assert_eq!(clock.to_unix(SECOND), SECOND);
+        assert_eq!(clock.to_unix(2 * SECOND), 602 * SECOND);
+
+        for sleep in 2..=count {
+            clock.align((1_000 + sleep) * SECOND, signed(600 * sleep * SECOND));
+        }
+        assert_eq!(clock.alignments.len(), MAX_ALIGNMENTS);
+        assert_eq!(
+            clock.to_unix(2_000 * SECOND),
+            (2_000 + 600 * count) * SECOND
+        );
+    }
 }

@@ -97,9 +97,20 @@ pub fn remember_write(op: &Op) {
             .ends_with(Capabilities::LIVE.demo_key)
     {
         let earlier = stored(STORED_WRITES).unwrap_or_default();
-        let earlier = Vec::from_iter(earlier.lines().take(MAX_STORED_WRITES - 1)).join("\n");
-        store(STORED_WRITES, Some(&format!("{key}={value}\n{earlier}")));
+        store(STORED_WRITES, Some(&with_write(&earlier, key, value)));
     }
+}
+
+/// Prepends a write. At the limit, an overwritten value goes before the last value of any key.
+fn with_write(earlier: &str, key: &str, value: &str) -> String {
+    let all = format!("{key}={value}\n{earlier}");
+    let mut lines = Vec::from_iter(all.lines());
+    while lines.len() > MAX_STORED_WRITES {
+        let keys = Vec::from_iter(lines.iter().map(|line| line.split('=').next()));
+        let overwritten = (0..keys.len()).rfind(|index| keys[..*index].contains(&keys[*index]));
+        lines.remove(overwritten.unwrap_or(keys.len() - 1));
+    }
+    lines.join("\n")
 }
 
 fn suffix(number: u32) -> String {
@@ -196,5 +207,16 @@ mod tests {
         assert!(!starts(&mut check, &cluster(Role::Candidate)));
         assert!(!starts(&mut check, &cluster(Role::Leader)));
         assert_eq!(check.suffix("demo/x"), "2");
+    }
+
+    #[test]
+    fn last_write_to_a_key_outlives_many_writes_to_another() {
+        let mut stored = with_write("", "users/demo/x", "1");
+        for value in 0..=100 {
+            stored = with_write(&stored, "demo/x", &value.to_string());
+        }
+        assert_eq!(stored.lines().count(), MAX_STORED_WRITES);
+        assert!(stored.starts_with("demo/x=100\ndemo/x=99\n"));
+        assert!(stored.ends_with("\nusers/demo/x=1"));
     }
 }

@@ -387,4 +387,30 @@ mod tests {
         flights.evict_before(count * SAMPLE_INTERVAL);
         assert!(flights.list.is_empty() && flights.bytes == 0);
     }
+
+    #[test]
+    fn link_in_use_outlives_many_restarts_of_another_node() {
+        let mut flights = Flights::default();
+        let count = 2 * MAX_LINKS as u64;
+        for boot in 0..count {
+            if boot % 100 == 0 {
+                flights.received(0, LINK, boot);
+            }
+            flights.received(
+                0,
+                Link {
+                    from: 3,
+                    boot,
+                    to: 2,
+                },
+                0,
+            );
+        }
+        assert_eq!(flights.last_arrivals.len(), MAX_LINKS);
+        flights.sent(0, LINK, 0, append(1, 1));
+        assert!(
+            flights.list(0)[0].due.is_some(),
+            "it is known to have arrived"
+        );
+    }
 }

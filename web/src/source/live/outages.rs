@@ -139,3 +139,31 @@ impl LiveHistory {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn open_outage_outlives_many_brief_ones() {
+        let mut history = LiveHistory::default();
+        let mut now = 0;
+        let mut observe = |id, is_connected| {
+            for _ in 0..2 {
+                now += CONNECT_TIME;
+                history.on_peer_state(now, 1, id, is_connected);
+            }
+        };
+        observe(2, false);
+        for _ in 0..2 * MAX_LISTED {
+            observe(3, false);
+            observe(3, true);
+        }
+        let sightings = &history.witnessed.sightings;
+        assert_eq!(sightings.len(), MAX_LISTED);
+        assert_eq!(
+            (sightings[0].outage.node, sightings[0].outage.end),
+            (2, None)
+        );
+    }
+}

@@ -739,3 +739,22 @@ fn killed_leader_is_down_however_late_a_busy_page_notices() {
         );
     }
 }
+
+#[test]
+fn crashed_node_stays_down_through_more_changes_than_the_journal_holds() {
+    use NodeCondition::{Crashed, Up};
+    let mut aggregator = Aggregator::default();
+    aggregator.on_item(1, processes([Up, Crashed, Up]));
+    let terms = 1_500;
+    for term in 1..=terms {
+        let now = term * 100_000;
+        aggregator.on_report(
+            now,
+            report(1, BOOT, now, state_report(1, term, Role::Leader)),
+        );
+    }
+    let journal = journal::build(aggregator.history(), &Replicas::default(), terms * 100_000);
+    assert!(journal.0.len() < terms as usize, "the journal is cut short");
+    let mut conditions = journal.0.iter().map(|(_, state)| state.condition(2));
+    assert!(conditions.all(|condition| condition == Some(Condition::Down)));
+}

@@ -299,3 +299,23 @@ fn timeline_keeps_every_recent_leadership() {
         periods.map(|period| period + 1).collect::<Vec<u64>>()
     );
 }
+
+#[test]
+fn current_state_and_election_outlive_a_flood_of_events() {
+    let mut aggregator = Aggregator::default();
+    aggregator.on_report(1, report(0, 1, state_report(1, Role::Leader, 1)));
+    aggregator.on_report(2, report(0, 2, event(2, became_leader())));
+    let end = 2 * events::MAX_EVENTS as u64;
+    for now in 3..end {
+        aggregator.on_report(now, report(0, now, event(now, routine())));
+    }
+    let history = aggregator.history();
+    let events = history.events(end, usize::MAX);
+    assert!(events.len() <= events::MAX_EVENTS + 1);
+    assert_eq!(events[0].event.kind, became_leader());
+
+    let late = 2 * RETENTION;
+    aggregator.on_report(late, report(0, late, event(late, routine())));
+    let node = aggregator.history().state_at(1, late).unwrap();
+    assert_eq!(node.reported_state().unwrap().role, Role::Leader);
+}
