@@ -1,5 +1,6 @@
 //! The stage of a cluster that was started as in the README, without fault injection.
 
+use crate::playground::helpers::wait_until_uncovered;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, cli, free_port, until};
 
@@ -121,6 +122,20 @@ async fn a_result_is_visible_beside_any_panel_and_at_any_size() -> Result<()> {
     browser.wait_for(&has_read).await?;
     browser.resize(Viewport::PHONE).await?;
     browser.wait_for(&has_read).await.map(drop)
+}
+
+#[tokio::test]
+async fn legend_names_every_mark_on_a_short_phone() -> Result<()> {
+    let (_nodes, _, browser) = open().await?;
+    browser.click("#tab-node").await?;
+    browser.wait_for_text(".legend", "matchIndex").await?;
+    let phone = Viewport {
+        height: 664,
+        ..Viewport::PHONE
+    };
+    browser.resize(phone).await?;
+    browser.find(".narrow").await?;
+    wait_until_uncovered(&browser, ".legend span:not(:has(.committed))").await
 }
 
 #[tokio::test]
