@@ -114,7 +114,7 @@ mod tests {
                 "One.",
                 &calm,
                 Some(&Advice::Crash),
-                "Now crash the leader.",
+                "A term is one leader's time in office. Now crash the leader.",
             ),
             (
                 2.0,

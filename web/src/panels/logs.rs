@@ -21,7 +21,6 @@ use crate::panels::panel::PanelProps;
 use crate::widgets::size::{SizeWatch, use_size};
 use ghosts::Ghosts;
 use grid::Grid;
-use raftwerk_kv::labels;
 use raftwerk_sim::scenario::LogMark;
 use raftwerk_wire::view::{ClusterView, EventView, LostEntry, SHOWN_KEYS};
 use row::Rows;
@@ -146,8 +145,8 @@ pub fn Logs(props: &PanelProps) -> Html {
         html! { <button id="logs-latest" onclick={move |_| user_offset.set(None)}>{ t!("logs.jump_latest") }</button> }
     });
     let has_room = lost.is_none() && jump_to_latest.is_none();
-    let note = (props.caps.is_live() && has_room && shows_cluster_info(&props.view, grid.visible))
-        .then(|| html! { <span class="logs-note">{ t!("entry.settings_note") }</span> });
+    let note = (is_introductory(props) && has_room && shows_no_op(&props.view, grid.visible))
+        .then(|| html! { <span class="logs-note">{ t!("logs.no_op_note") }</span> });
     let title = if display.is_local {
         t!("be.your_log")
     } else {
@@ -178,13 +177,19 @@ pub fn Logs(props: &PanelProps) -> Html {
     }
 }
 
-/// Whether a log has a `cluster info` entry among its last `count`. They make up most of a new
-/// cluster's log, where they could be taken for writes.
-fn shows_cluster_info(view: &ClusterView, count: u64) -> bool {
+/// Whether the reader may be on the playground's guided path, where no caption has introduced the
+/// paper's terms.
+fn is_introductory(props: &PanelProps) -> bool {
+    let display = &props.display;
+    display.suggestions && !display.is_lesson && !display.details && !props.caps.is_live()
+}
+
+/// Whether a log has a no-op among its last `count` entries.
+fn shows_no_op(view: &ClusterView, count: u64) -> bool {
     let nodes = view.nodes.iter().filter_map(|card| card.view.as_ref());
     nodes
         .flat_map(|node| node.log.entries.iter().rev().take(count as usize))
-        .any(|entry| entry.text == labels::CHANGE_SETTINGS)
+        .any(|entry| entry.kind == "noop")
 }
 
 /// Whether there is a column with each node's most recently modified key.
@@ -236,6 +241,11 @@ fn legend(props: &PanelProps) -> Html {
     } else {
         t!("logs.not_committed")
     };
+    let bar = if is_introductory(props) {
+        t!("logs.last_committed")
+    } else {
+        "commitIndex"
+    };
     // The legend uses the color of the newest entry's term. It avoids term 0, whose color is gray.
     let nodes = props
         .view
@@ -248,7 +258,7 @@ fn legend(props: &PanelProps) -> Html {
             { item("key committed", t!("logs.committed")) }
             { item("key", dashed) }
             if !display.is_local { { item("key conflict", t!("logs.conflict")) } }
-            if display.commits { { item("commit-index", "commitIndex") } }
+            if display.commits { { item("commit-index", bar) } }
             { for display.marks.iter().map(|mark| match mark {
                 LogMark::Unsynced => item("wavy", t!("logs.not_disk")),
                 LogMark::Applied => item("marker applied", "lastApplied"),
@@ -299,14 +309,14 @@ mod tests {
     }
 
     #[test]
-    fn cluster_info_is_explained_until_it_scrolls_away() {
+    fn no_op_is_explained_until_it_scrolls_away() {
         let mut card = entry::tests::node(1, 4, &[1, 1, 1, 1]);
-        card.view.as_mut().unwrap().log.entries[1].text = labels::CHANGE_SETTINGS.to_string();
+        card.view.as_mut().unwrap().log.entries[1].kind = "noop".to_string();
         let view = ClusterView {
             nodes: vec![card],
             ..ClusterView::default()
         };
-        assert!(shows_cluster_info(&view, 3));
-        assert!(!shows_cluster_info(&view, 2));
+        assert!(shows_no_op(&view, 3));
+        assert!(!shows_no_op(&view, 2));
     }
 }
