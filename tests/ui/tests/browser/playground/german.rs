@@ -1,7 +1,7 @@
 //! With German selected, all panels, dialogs, notices and banners are translated.
 
 use super::helpers::{open_playground, open_tab};
-use super::lessons::ADVANCE_LESSON;
+use super::lessons::{ADVANCE_LESSON, unlisted_lessons};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 use serde_json::json;
@@ -34,12 +34,28 @@ async fn assert_german(browser: &Browser) -> Result<()> {
     Ok(())
 }
 
+/// Opens a lesson's panels, and lists routine events too.
+async fn show_all_events(browser: &Browser) -> Result<()> {
+    browser.click("#workbench").await?;
+    open_tab(browser, "events").await?;
+    let check = "const box = document.querySelector('#events-routine'); \
+        if (box?.checked) return true; box?.click()";
+    browser.wait_for(check).await.map(drop)
+}
+
+/// Plays a lesson to its end, and collects the English on the way.
+async fn play(browser: &Browser, number: usize) -> Result<()> {
+    browser.find("#lesson[data-standing='going']").await?;
+    // Select S1 and S2 alternately, so that the inspector shows different roles.
+    browser.press(["1", "2"][number % 2]).await?;
+    let advance = format!("{COLLECT_ENGLISH} {ADVANCE_LESSON}");
+    browser.wait_for(&advance).await.map(drop)
+}
+
 #[tokio::test]
 async fn the_panels_of_every_lesson_are_german() -> Result<()> {
-    let (mut browser, _server) = open_in_german("?lesson=agreement").await?;
-    browser.click("#workbench").await?;
-    open_tab(&browser, "events").await?;
-    browser.click("#events-routine").await?;
+    let (mut browser, server) = open_in_german("?lesson=agreement").await?;
+    show_all_events(&browser).await?;
     let mut lessons = 0;
     // Stop at the lessons about ranges, which come last and do not have these panels.
     while browser
@@ -47,12 +63,7 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
         .await?
         == true
     {
-        browser.find("#lesson[data-standing='going']").await?;
-        // Select S1 and S2 alternately, so that the inspector shows different roles.
-        browser.press(["1", "2"][lessons % 2]).await?;
-        browser
-            .wait_for(&format!("{COLLECT_ENGLISH} {ADVANCE_LESSON}"))
-            .await?;
+        play(&browser, lessons).await?;
         if lessons == 2 {
             browser.screenshot(&artifact("german-panels.png")).await?;
         }
@@ -62,18 +73,24 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
         if let Some((_, list)) = lists.iter().find(|(label, _)| next.contains(label)) {
             browser.click("#lessons-open").await?;
             browser.click(&format!("{list} [data-lesson]")).await?;
-            browser.click("#workbench").await?;
-            open_tab(&browser, "events").await?;
-            browser
-                .script("document.querySelector('#events-routine:not(:checked)')?.click()")
-                .await?;
+            show_all_events(&browser).await?;
         } else {
             browser.click("#lesson-next").await?;
         }
         lessons += 1;
     }
-    ensure!(lessons >= 28, "only {lessons} lessons");
     assert_german(&browser).await?;
+    for id in unlisted_lessons()? {
+        browser
+            .goto(&format!("{}?lesson={id}", server.url()))
+            .await?;
+        show_all_events(&browser).await?;
+        play(&browser, lessons).await?;
+        // The next page load discards what was collected.
+        assert_german(&browser).await?;
+        lessons += 1;
+    }
+    ensure!(lessons >= 38, "only {lessons} lessons");
     browser.ensure_no_console_errors().await
 }
 

@@ -18,6 +18,21 @@ pub async fn finish_lesson(browser: &Browser) -> Result<()> {
     browser.wait_for(ADVANCE_LESSON).await.map(drop)
 }
 
+/// The IDs of the lessons that only a link or the search opens.
+pub fn unlisted_lessons() -> Result<Vec<String>> {
+    let mut ids = Vec::new();
+    for file in std::fs::read_dir(root().join("static/scenarios"))? {
+        let path = file?.path();
+        if path.extension().is_none_or(|extension| extension != "json") {
+            continue;
+        }
+        let file: serde_json::Value = serde_json::from_slice(&std::fs::read(path)?)?;
+        let id = file["id"].as_str().filter(|_| file["unlisted"] == true);
+        ids.extend(id.map(str::to_owned));
+    }
+    Ok(ids)
+}
+
 /// Advances the lesson until its caption contains `text`.
 pub async fn advance_to_caption(browser: &Browser, text: &str) -> Result<()> {
     let caption = "document.querySelector('#lesson .said')?.textContent ?? ''";
@@ -87,20 +102,12 @@ async fn every_lesson_finishes() -> Result<()> {
         finish_lesson(&browser).await?;
         browser.wait_for_text("#lesson .said", "Remember: ").await?;
     }
-    // Only a link or the search opens an unlisted lesson.
-    for file in std::fs::read_dir(root().join("static/scenarios"))? {
-        let path = file?.path();
-        if path.extension().is_none_or(|extension| extension != "json") {
-            continue;
-        }
-        let file: serde_json::Value = serde_json::from_slice(&std::fs::read(path)?)?;
-        if let Some(id) = file["id"].as_str().filter(|_| file["unlisted"] == true) {
-            browser
-                .goto(&format!("{}?lesson={id}", server.url()))
-                .await?;
-            browser.find("#lesson[data-standing='going']").await?;
-            finish_lesson(&browser).await?;
-        }
+    for id in unlisted_lessons()? {
+        browser
+            .goto(&format!("{}?lesson={id}", server.url()))
+            .await?;
+        browser.find("#lesson[data-standing='going']").await?;
+        finish_lesson(&browser).await?;
     }
     browser.ensure_no_console_errors().await
 }

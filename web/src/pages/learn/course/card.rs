@@ -293,7 +293,7 @@ mod tests {
     fn an_unlisted_lesson_is_only_in_the_search() {
         use super::super::search::{Hit, find};
         let listed = in_tracks(&[Track::Story, Track::Paper, Track::Extras]);
-        assert_eq!(listed.len(), 30);
+        assert_eq!(listed.len(), 32);
         for file in lessons::all() {
             let is_listed = listed.iter().any(|entry| entry.id == file.id);
             let hits = find(text(&file, "title"));
