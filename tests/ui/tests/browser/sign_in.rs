@@ -98,7 +98,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     // Changing the password ends the login, but not an edit.
     browser.click("#data-keys [href$='key=city']").await?;
     browser.click("#arm").await?;
-    browser.click("#data-edit").await?;
+    browser.click("#data-edit:enabled").await?;
     fill(&browser, "data-value", "Bern").await?;
     let change = json!({"do": "set_password", "user": "root", "password": "changed"});
     browser
@@ -107,7 +107,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         ))
         .await?;
     browser.find("#sign-in-again").await?;
-    browser.click("#data-save").await?;
+    browser.click("#data-save:enabled").await?;
     browser.wait_for_text("#data-now", "Sign in again").await?;
     browser.click("#sign-in-again").await?;
     browser.sign_in("root", "wrong").await?;
@@ -117,7 +117,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     browser.click("#data-save:enabled").await?;
     browser.wait_for_text("#data-keys", "Bern").await?;
     // A sign-out in another tab discards an edit.
-    browser.click("#data-edit").await?;
+    browser.click("#data-edit:enabled").await?;
     fill(&browser, "data-value", "secret").await?;
     browser
         .script("localStorage.setItem('raftwerk-signed-out', 'now')")
