@@ -101,7 +101,8 @@
 //!     let disk = Durable::bootstrap(&Members::of_voters(ids));
 //!     let seed = RandomState::new().hash_one(id); // Any random number, new at every start.
 //!     let config = Config::server(id, ClusterId(7), seed);
-//!     let raft = Raft::boot(config, disk.clone(), Time(0))?;
+//!     let mut raft = Raft::boot(config, disk.clone(), Time(0))?;
+//!     raft.set_adaptive_timeouts(true); // Keeps a leader on slow disks.
 //!     nodes.push(Node { raft, disk, counter: 0, outcomes: Vec::new() });
 //! }
 //!
