@@ -67,16 +67,35 @@ pub struct Rival {
 #[serde(default)]
 pub struct Verdicts {
     pub(super) yielded_to: Option<Rival>,
-    /// The clusters that never stop this one, newest first.
+    /// The clusters that never stop this one. The one that was added or met last comes first.
     pub(super) tolerated: Vec<String>,
 }
 
 impl Verdicts {
     pub(super) fn tolerate(&mut self, cluster: &String) {
+        self.insert(0, cluster);
+    }
+
+    /// Adds a peer's verdicts. They may be about clusters that are long gone, so they do not
+    /// displace the first half of the table.
+    fn adopt(&mut self, peer: &Verdicts) {
+        for cluster in peer.tolerated.iter().take(MAX_RIVALS).rev() {
+            self.insert(self.tolerated.len().min(MAX_RIVALS / 2), cluster);
+        }
+    }
+
+    fn insert(&mut self, position: usize, cluster: &String) {
         if is_cluster_id(cluster) && !self.tolerated.contains(cluster) {
-            self.tolerated.insert(0, cluster.clone());
+            self.tolerated.insert(position, cluster.clone());
             self.tolerated.truncate(MAX_RIVALS);
         }
+    }
+
+    /// Whether the driver must persist these verdicts. Meetings reorder the clusters several times
+    /// a second, so a new order is saved only with the next verdict.
+    pub(crate) fn differ_from(&self, saved: &Verdicts) -> bool {
+        let is_new = |cluster| !saved.tolerated.contains(cluster);
+        self.yielded_to != saved.yielded_to || self.tolerated.iter().any(is_new)
     }
 }
 
@@ -124,6 +143,11 @@ impl Rivals {
         if !is_well_formed(&theirs.cluster, &theirs.url) {
             return;
         }
+        // A cluster that still runs must outlast those that are gone.
+        let tolerated = &mut self.verdicts.tolerated;
+        if let Some(position) = tolerated.iter().position(|id| *id == theirs.cluster) {
+            tolerated[..=position].rotate_right(1);
+        }
         if let Some(rival) = &mut self.verdicts.yielded_to {
             if rival.cluster == theirs.cluster && theirs.leads && !rival.has_leader {
                 *rival = meeting.rival();
@@ -131,9 +155,7 @@ impl Rivals {
             return;
         }
         let proven = if theirs.cluster == ours.cluster {
-            for cluster in theirs.verdicts.tolerated.iter().take(MAX_RIVALS) {
-                self.verdicts.tolerate(cluster);
-            }
+            self.verdicts.adopt(&theirs.verdicts);
             // Whether to yield to a successor is each member's own decision.
             let reported = theirs.verdicts.yielded_to.clone();
             reported

@@ -83,7 +83,7 @@ impl<C: Caller> Node<C> {
             self.stop_participating(now);
         }
         self.outputs.push_back(Output::AdmissionChanged);
-        if *self.admission.verdicts() != before {
+        if self.admission.verdicts().differ_from(&before) {
             self.outputs.push_back(Output::VerdictsChanged);
         }
     }

@@ -235,6 +235,35 @@ fn probe_of_a_released_address_is_ignored() {
 }
 
 #[test]
+fn overruled_cluster_that_runs_outlasts_later_verdicts() {
+    let overrule = |case: &mut Case, cluster: String| {
+        let mut verdicts = case.admission.verdicts().clone();
+        verdicts.tolerate(&cluster);
+        case.admission = std::mem::take(&mut case.admission).with_verdicts(verdicts);
+    };
+    let mut case = Case::accidental();
+    let rival = case.meeting.theirs.cluster.clone();
+    overrule(&mut case, rival);
+    for number in 100..140 {
+        overrule(&mut case, ClusterId(number).to_string());
+        let saved = case.admission.verdicts().clone();
+        assert!(!case.stops_after(0));
+        assert!(!case.admission.verdicts().differ_from(&saved));
+    }
+
+    // A peer reports a full table of other clusters at once.
+    let saved = case.admission.verdicts().clone();
+    let running = std::mem::replace(&mut case.meeting.theirs, case.meeting.ours.clone());
+    let reported = (200..216).map(|number| ClusterId(number).to_string());
+    case.meeting.theirs.verdicts.tolerated = reported.collect();
+    assert!(!case.stops_after(0));
+    assert!(case.admission.verdicts().differ_from(&saved));
+    assert_eq!(case.admission.verdicts().tolerated.len(), 16);
+    case.meeting.theirs = running;
+    assert!(!case.stops_after(0));
+}
+
+#[test]
 fn running_successor_is_tolerated_after_many_other_clusters() {
     let mut case = Case::accidental();
     let ours = case.meeting.ours.cluster.clone();
