@@ -27,6 +27,7 @@
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
 //! | `backup`    | consistent backups across groups                                   |
 //! | `comparison` | which replicas of a group have different stores                   |
+//! | `eviction`  | which entries a full table drops                                   |
 //! | `unapplied` | entries that may be committed, for a backup taken without a leader |
 
 #[cfg(not(feature = "mutants"))]
@@ -40,6 +41,7 @@ pub mod apply_budget;
 pub mod backup;
 mod batching;
 pub mod comparison;
+pub mod eviction;
 #[cfg(not(feature = "mutants"))]
 pub mod forward;
 mod host;

@@ -221,9 +221,13 @@ impl Client {
     fn return_to_pool(&self, node: PeerUrl, connection: Connection) {
         let mut idle = self.lock();
         if idle.len() >= MAX_IDLE_ADDRESSES && !idle.contains_key(&node) {
-            // The pool knows too many addresses. Empty it, because connections are simply opened
-            // again.
-            idle.clear();
+            // The address that was used longest ago is the most likely to be gone.
+            let by_last_use = idle.iter().map(|(url, connections)| {
+                (connections.last().map(|(since, _)| *since), url.clone())
+            });
+            if let Some((_, oldest)) = by_last_use.min() {
+                idle.remove(&oldest);
+            }
         }
         let connections = idle.entry(node).or_default();
         if connections.len() < MAX_IDLE && !connection.is_closed() {

@@ -28,13 +28,14 @@
 
 use super::freshness::leased_puts;
 use super::{Access, Caller, Permissions};
+use crate::eviction::evict_oldest;
 use raftwerk_core::{Span, Time};
 use raftwerk_kv::{Command, Payload, Store};
 use raftwerk_wire::access::PermissionType;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Abandoned reservations accumulate, so a leader drops them all when it has this many.
+/// Abandoned reservations accumulate, so a leader drops the oldest quarter when it has this many.
 const MAX_RESERVATIONS: usize = 16_384;
 
 /// The most memory that the keys in a ticket may take.
@@ -143,8 +144,8 @@ impl LeaseTicket {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reservations {
     /// The ticket and time of each reservation, by (lease ID, attempt ID). A canceled reservation
-    /// stays as `None`, so that a delayed duplicate of its request cannot restore it.
-    tickets: BTreeMap<(i64, u64), Option<(LeaseTicket, Time)>>,
+    /// stays without its ticket, so that a delayed duplicate of its request cannot restore it.
+    tickets: BTreeMap<(i64, u64), (Option<LeaseTicket>, Time)>,
 }
 
 impl Reservations {
@@ -167,20 +168,17 @@ impl Reservations {
             }
             TicketStep::Check => self.cancel_conflicts(now, ticket, lease, access),
             TicketStep::Attach { term } | TicketStep::Revoke { term } => {
-                let reservation = self.tickets.remove(&(lease, ticket.id)).flatten();
-                let is_reserved = reservation.is_some() && term == leader_term;
+                let reservation = self.tickets.remove(&(lease, ticket.id));
+                let is_reserved = matches!(reservation, Some((Some(_), _))) && term == leader_term;
                 is_reserved || !ticket.needs_reservation(lease, store)
             }
         }
     }
 
     fn reserve(&mut self, now: Time, ticket: &LeaseTicket, lease: i64) {
-        // Abandoned reservations pile up. Dropping all is safe, because it only causes retries.
-        if self.tickets.len() >= MAX_RESERVATIONS {
-            self.tickets.clear();
-        }
+        evict_oldest(&mut self.tickets, MAX_RESERVATIONS, |(_, since)| *since);
         let entry = self.tickets.entry((lease, ticket.id));
-        entry.or_insert_with(|| Some((ticket.clone(), now)));
+        entry.or_insert_with(|| (Some(ticket.clone()), now));
     }
 
     /// Cancels the reservations that conflict with `ticket`. Returns false if one has priority.
@@ -191,9 +189,9 @@ impl Reservations {
         lease: i64,
         access: &Access,
     ) -> bool {
-        for (_, reservation) in self.tickets.range_mut((lease, 0)..=(lease, u64::MAX)) {
-            reservation.take_if(|(_, since)| now >= *since + ABANDONED_AFTER);
-            let Some((holder, since)) = reservation else {
+        for (_, (reservation, since)) in self.tickets.range_mut((lease, 0)..=(lease, u64::MAX)) {
+            reservation.take_if(|_| now >= *since + ABANDONED_AFTER);
+            let Some(holder) = reservation else {
                 continue;
             };
             // The request that locks the other user out has priority. That user could otherwise
@@ -269,7 +267,10 @@ mod tests {
         let mut reservations = Reservations::default();
         reservations.reserve(Time(0), holder, LEASE);
         let passes = reservations.cancel_conflicts(Time(0) + after, checker, LEASE, &access());
-        (passes, reservations.tickets[&(LEASE, holder.id)].is_some())
+        (
+            passes,
+            reservations.tickets[&(LEASE, holder.id)].0.is_some(),
+        )
     }
 
     #[test]
@@ -299,24 +300,36 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_costs_a_running_request_one_retry() {
+    fn full_table_drops_abandoned_reservations_before_running_and_canceled_ones() {
         let store = Store::new();
         let access = access();
-        let ticket = attach(0, "ada", "a");
         let mut reservations = Reservations::default();
-        let mut admit = |id, step| {
-            let ticket = LeaseTicket {
-                id,
-                ..ticket.with_step(step)
-            };
-            reservations.admit(Time(0), &ticket, LEASE, 1, &store, &access)
+        let mut admit = |now, lease, ticket: &LeaseTicket, step| {
+            reservations.admit(now, &ticket.with_step(step), lease, 1, &store, &access)
         };
-        // Attempt 0 is running, and the others are abandoned.
-        let last = MAX_RESERVATIONS as u64;
-        assert!((0..=last).all(|id| admit(id, TicketStep::Reserve)));
+        let mut abandoned = attach(0, "ada", "a");
+        let half = MAX_RESERVATIONS as u64 / 2;
+        for id in 10..10 + half {
+            abandoned.id = id;
+            assert!(admit(Time(0), LEASE + 1, &abandoned, TicketStep::Reserve));
+        }
+        let now = Time(0) + ABANDONED_AFTER;
+        let running = attach(1, "ada", "a");
+        let canceled = attach(2, "zoe", "z");
+        assert!(admit(now, LEASE, &running, TicketStep::Reserve));
+        assert!(admit(now, LEASE, &canceled, TicketStep::Reserve));
+        assert!(admit(now, LEASE, &running, TicketStep::Check));
+        // The table overflows twice.
+        for id in 10 + half..3 * half {
+            abandoned.id = id;
+            assert!(admit(now, LEASE + 1, &abandoned, TicketStep::Reserve));
+        }
+
         let revoke = TicketStep::Revoke { term: 1 };
-        assert!(!admit(0, revoke));
-        assert!(admit(last + 1, TicketStep::Reserve) && admit(last + 1, revoke));
-        assert_eq!(reservations.tickets.len(), 1);
+        assert!(admit(now, LEASE, &running, revoke));
+        // A delayed duplicate does not restore the canceled reservation.
+        assert!(admit(now, LEASE, &canceled, TicketStep::Reserve));
+        assert!(!admit(now, LEASE, &canceled, revoke));
+        assert!(reservations.tickets.len() <= MAX_RESERVATIONS);
     }
 }

@@ -19,9 +19,10 @@ use crate::auth::lease_token::LeaseToken;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use queue::{HASHING, Permit};
 use raftwerk_node::access::{Access, Caller, Password};
+use raftwerk_node::eviction::evict_oldest;
 use raftwerk_wire::access::AccessError;
 use secrets::Purpose;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -120,8 +121,9 @@ pub(crate) struct Authenticator {
     /// all entries.
     accepted: Mutex<HashMap<String, (Caller, u128)>>,
     /// The rejected passwords: each one's [`password_key`], and the revision at which the user's
-    /// real password was set. After a password change, the old entries no longer match.
-    rejected: Mutex<HashSet<(String, u64)>>,
+    /// real password was set. After a password change, the old entries no longer match. Each has
+    /// the time of its latest attempt.
+    rejected: Mutex<BTreeMap<(String, u64), u128>>,
 }
 
 impl Authenticator {
@@ -264,8 +266,7 @@ impl Authenticator {
         let user = access.users.get(&name).cloned().unwrap_or_default();
         // `since` is the revision at which the user's password was set.
         let attempt = (key.clone(), user.since);
-        let rejected = || self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
-        if rejected().contains(&attempt) {
+        if self.was_rejected(&attempt, now()) {
             // A repeated wrong password needs no hashing, so slow the client down with a delay.
             tokio::time::sleep(WRONG_PASSWORD_DELAY).await;
             return Err(AccessError::BadPassword);
@@ -275,7 +276,7 @@ impl Authenticator {
         if let Some(caller) = self.cache_lookup(access, &key) {
             return Ok(caller);
         }
-        if rejected().contains(&attempt) {
+        if self.was_rejected(&attempt, now()) {
             return Err(AccessError::BadPassword);
         }
         // Without a password to compare with, check a decoy hash. That takes the usual time, and so
@@ -286,12 +287,20 @@ impl Authenticator {
         if matches {
             return Ok(self.cache_insert(key, Caller::User(name, user.since)));
         }
-        let mut rejected = rejected();
-        if rejected.len() >= CACHE_CAPACITY {
-            rejected.clear();
-        }
-        rejected.insert(attempt);
+        self.remember_rejected(attempt, now());
         Err(AccessError::BadPassword)
+    }
+
+    /// Whether a password is known to be wrong. It stays cached for as long as a client repeats it.
+    fn was_rejected(&self, attempt: &(String, u64), now: u128) -> bool {
+        let mut rejected = self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+        rejected.get_mut(attempt).map(|time| *time = now).is_some()
+    }
+
+    fn remember_rejected(&self, attempt: (String, u64), now: u128) {
+        let mut rejected = self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+        evict_oldest(&mut rejected, CACHE_CAPACITY, |time| *time);
+        rejected.insert(attempt, now);
     }
 
     /// Looks up cached credentials, and extends their expiry. Ignores an entry that is older than

@@ -5,6 +5,7 @@
 
 use super::DnsSource;
 use futures_util::future::join_all;
+use raftwerk_node::eviction::evict_oldest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,7 +20,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum number of leases looked up for one query.
 const MAX_LOOKUPS: usize = 64;
 
-/// The cache is cleared when it reaches this size.
+/// At this size, the cache drops the leases that it checked longest ago.
 const MAX_CACHED_LEASES: usize = 16_384;
 
 /// The expiry bounds, by lease ID.
@@ -61,9 +62,7 @@ impl Expiries {
     fn take_due(&self, leases: &BTreeSet<i64>) -> Vec<i64> {
         let mut known = self.lock();
         let now = Instant::now();
-        if known.len() >= MAX_CACHED_LEASES {
-            known.clear();
-        }
+        evict_oldest(&mut known, MAX_CACHED_LEASES, |expiry| expiry.checked_at);
         let is_due = |lease: &i64| {
             known
                 .get(lease)
@@ -101,5 +100,31 @@ impl Expiries {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<i64, Expiry>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lease_in_use_outlasts_many_ended_ones() {
+        let expiries = Expiries::default();
+        let start = Instant::now();
+        let ended = (1..MAX_CACHED_LEASES as i64).map(|lease| {
+            let expiry = Expiry {
+                not_before: start,
+                checked_at: start - RETRY_DELAY,
+            };
+            (lease, expiry)
+        });
+        expiries.lock().extend(ended);
+        let not_before = start + Duration::from_secs(86_400);
+        expiries.take_due(&[0].into());
+        expiries.lock().get_mut(&0).unwrap().not_before = not_before;
+        expiries.take_due(&[-1].into());
+        let known = expiries.lock();
+        assert!(known.len() < MAX_CACHED_LEASES);
+        assert_eq!(known[&0].not_before, not_before);
     }
 }

@@ -80,6 +80,20 @@ async fn connection_is_reused() {
 }
 
 #[tokio::test]
+async fn address_in_use_outlasts_many_that_were_used_once() {
+    let start = || server("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", KEEP_OPEN);
+    let permanent = start().await;
+    let url = PeerUrl::parse(&format!("http://{permanent}")).unwrap();
+    let client = Client::default();
+    for _ in 0..2 * MAX_IDLE_ADDRESSES {
+        get(&client, permanent).await.unwrap();
+        get(&client, start().await).await.unwrap();
+        assert!(client.lock().contains_key(&url));
+    }
+    assert_eq!(client.lock().len(), MAX_IDLE_ADDRESSES);
+}
+
+#[tokio::test]
 async fn refused_connection_is_not_sent() {
     // A socket that is bound but does not listen keeps other tests off its port.
     let socket = TcpSocket::new_v4().unwrap();

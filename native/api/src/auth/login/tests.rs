@@ -137,3 +137,15 @@ fn full_cache_drops_only_expired_credentials() {
     let accepted = authenticator.lock();
     assert!(accepted.len() == 2 && accepted.contains_key("old") && accepted.contains_key("new"));
 }
+
+#[test]
+fn repeated_wrong_password_outlasts_many_single_ones() {
+    let authenticator = Authenticator::new(None);
+    let repeated = ("repeated".to_string(), 1);
+    authenticator.remember_rejected(repeated.clone(), 0);
+    for time in 1..2 * CACHE_CAPACITY as u128 {
+        authenticator.remember_rejected((time.to_string(), 1), time);
+        assert!(authenticator.was_rejected(&repeated, time));
+    }
+    assert!(authenticator.rejected.lock().unwrap().len() <= CACHE_CAPACITY);
+}
