@@ -489,4 +489,26 @@ mod tests {
             [NodeId(2)]
         );
     }
+
+    /// More nodes join and are removed than the table of links holds.
+    #[tokio::test]
+    async fn permanent_peer_keeps_its_link_through_any_turnover() {
+        let peers = &crate::snapshot_transfer::tests::harness().peers;
+        let permanent = peers.links.find(NodeId(2)).unwrap();
+        // A socket that is bound but does not listen keeps other tests off its port.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let url = PeerUrl::parse(&format!("http://{}", socket.local_addr().unwrap())).unwrap();
+        for visitor in 3..200 {
+            peers.serve_only([1, 2, visitor].map(NodeId).into());
+            peers.add_peer(NodeId(visitor), &url).unwrap();
+        }
+        let expected = [2, 199].map(NodeId);
+        assert_eq!(Vec::from_iter(peers.links.ids()), expected);
+        assert_eq!(Vec::from_iter(peers.addresses().into_keys()), expected);
+        assert!(Arc::ptr_eq(
+            &peers.links.find(NodeId(2)).unwrap(),
+            &permanent
+        ));
+    }
 }

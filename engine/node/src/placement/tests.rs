@@ -406,6 +406,28 @@ fn keep_size_lets_a_voter_leave() {
 }
 
 #[test]
+fn stall_and_replacement_are_remembered_while_other_members_come_and_go() {
+    let mut harness = Harness::new(Vec::new());
+    harness.unreachable = Some(NodeId(2));
+    harness.replacement = Some(NodeId(3));
+    harness.lagging = Some((NodeId(3), Index(7)));
+    harness.refresh_view();
+    let start = harness.now;
+    for visitor in (4..200).map(NodeId) {
+        harness.members.insert(visitor, false);
+        harness.now = harness.now + Span::millis(100);
+        harness.refresh_view();
+        harness.members.remove(&visitor);
+    }
+    let placement = &harness.placement;
+    assert_eq!(Vec::from_iter(placement.stalls.keys()), [&NodeId(3)]);
+    assert_eq!(
+        placement.replacing_since,
+        [((NodeId(2), NodeId(3)), start)].into()
+    );
+}
+
+#[test]
 fn replacement_takes_over_the_vote_once_it_has_caught_up() {
     let mut harness = Harness::self_healing(4);
     harness.placement.options.timing.dead_after = Span::millis(60_000);

@@ -52,3 +52,21 @@ impl ConnectionPool {
         opened
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn channel_to_a_permanent_node_outlasts_those_to_removed_ones() {
+        let pool = ConnectionPool::new(Client::default());
+        let open = |node| {
+            let is_known = |other: NodeId| [1, node].contains(&other.0);
+            pool.channel(NodeId(node), Duration::from_secs(1), is_known)
+        };
+        let permanent = open(1);
+        (2..200).for_each(|node| drop(open(node)));
+        assert!(Arc::ptr_eq(&open(1), &permanent));
+        assert_eq!(pool.by_node.lock().unwrap().len(), 2);
+    }
+}

@@ -2,7 +2,9 @@
 
 use super::{FAST_REPLACEMENT, SUCCESS, start, three_voters};
 use crate::common::members::{Learners, Voters, wait_for_members};
-use crate::common::{Cluster, wait_for};
+use crate::common::{Cluster, number, wait_for};
+use raftwerk_wire::client::HEADER_REVISION;
+use raftwerk_wire::ranges::HEADER_RANGE;
 use serde_json::{Value, json};
 use std::fs;
 
@@ -73,4 +75,28 @@ async fn removed_range_leaves_the_applied_file() {
     let _node = start(&cluster, 1, "");
     wait_for("it is gone again", async || !read().contains("group")).await;
     cluster.expect_cli("get job --endpoint @1", "1");
+}
+
+/// Each new range prunes the range handles, and each compaction the compaction records.
+#[tokio::test]
+async fn permanent_range_outlasts_removed_ones() {
+    let cluster = Cluster::reserve_addresses(1);
+    let _node = start(&cluster, 1, "");
+    cluster.expect_change("range add users u..v --endpoint @1", SUCCESS);
+    cluster.expect_cli("put user 1 --endpoint @1", SUCCESS);
+    let compact = async |range: &str, key: &str| {
+        let client = cluster.client(1).with_headers(&[(HEADER_RANGE, range)]);
+        let revision = number(&cluster.get(1, key).await, HEADER_REVISION);
+        let body = json!({"revision": revision}).to_string();
+        client.post("/v3/kv/compaction", &body).await.status
+    };
+    assert_eq!(compact("users", "user").await, 200);
+    for name in ["jobs1", "jobs2", "jobs3"] {
+        cluster.expect_change(&format!("range add {name} j..k --endpoint @1"), SUCCESS);
+        cluster.expect_cli("put job 1 --endpoint @1", SUCCESS);
+        assert_eq!(compact(name, "job").await, 200);
+        cluster.expect_change(&format!("range remove {name} --endpoint @1"), SUCCESS);
+    }
+    // Only its record makes the etcd API reject a repeated compaction.
+    assert_eq!(compact("users", "user").await, 400);
 }

@@ -152,4 +152,14 @@ mod tests {
         drop(first);
         assert!(join("a").is_ok());
     }
+
+    #[test]
+    fn queue_in_use_outlasts_many_unused_ones() {
+        let queues = KeyedQueues(Mutex::default());
+        let join = |key| queues.join(key, /* permits */ 1, /* max_waiters */ 1);
+        let _held = join(0).unwrap();
+        assert!((1..1_000).all(|key| join(key).is_ok()));
+        assert!(join(0).is_err());
+        assert!(queues.0.lock().unwrap().len() < 100);
+    }
 }

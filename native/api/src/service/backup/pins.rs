@@ -370,4 +370,17 @@ mod tests {
             );
         }
     }
+
+    #[tokio::test]
+    async fn full_table_refuses_new_backups_and_keeps_a_running_one() {
+        let pins = Arc::new(Pins::new(&Arc::default()));
+        let last = MAX_PINNED_BACKUPS as u64;
+        assert!((1..=last).all(|id| pins.register(id).is_ok()));
+        assert!(pins.register(last + 1).is_err());
+        for id in last..10 * last {
+            pins.release(id);
+            assert!(pins.register(id + 1).is_ok());
+        }
+        assert!(pins.with_backup(1, |_| ()).is_ok());
+    }
 }

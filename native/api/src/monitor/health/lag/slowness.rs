@@ -171,4 +171,16 @@ mod tests {
             "its round trips to node 3 take about 300 ms"
         );
     }
+
+    #[test]
+    fn slow_link_stays_reported_while_other_peers_come_and_go() {
+        let mut slowness = Slowness::default();
+        let millis = Duration::from_millis;
+        for visitor in 3..200 {
+            let round_trips = vec![(NodeId(2), millis(300)), (NodeId(visitor), millis(1))];
+            let problems = slowness.sample_links(round_trips, millis(500));
+            assert_eq!(problems.len(), usize::from(visitor >= 6));
+        }
+        assert_eq!(slowness.links.len(), 2);
+    }
 }
