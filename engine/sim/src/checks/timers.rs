@@ -36,6 +36,7 @@ enum MessageKind {
     /// RequestVote, with the candidate's last log entry.
     Vote(LogId),
     PreVote(LogId),
+    AppendReply,
     Other,
 }
 
@@ -53,6 +54,7 @@ impl Arrival {
             Body::Append { .. } | Body::SnapshotOffer { .. } => MessageKind::Leader,
             Body::Vote { last, .. } => MessageKind::Vote(*last),
             Body::PreVote { last, .. } => MessageKind::PreVote(*last),
+            Body::AppendReply { .. } => MessageKind::AppendReply,
             _ => MessageKind::Other,
         };
         Arrival {
@@ -94,10 +96,11 @@ impl Checks {
         let is_current_term = arrival.term == view.term().0;
         // On slow disks, a leader stays while its transfer's target writes the next term.
         let is_from_target = view.has_adaptive_timeouts()
+            && arrival.kind == MessageKind::AppendReply
             && arrival.term == view.term().0 + 1
             && view
                 .transfer()
-                .is_some_and(|transfer| transfer.to == arrival.from);
+                .is_some_and(|transfer| transfer.sent && transfer.to == arrival.from);
         if is_current_term || is_from_target {
             self.on_peer_contact(view.id(), arrival.from, now);
         }

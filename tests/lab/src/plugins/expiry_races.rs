@@ -20,6 +20,9 @@ const UNKNOWN_SESSION: u64 = 1 << 40;
 /// How many revocations may still find the lease after its deadline. A leader that was stalled may
 /// propose one batch of waiting requests before it checks for expired leases.
 const MAX_LATE_REVOCATIONS: u64 = 20;
+/// If a leader stops for less than `LONG_PAUSE`, the first `COUNTED_PAUSE` still counts toward TTLs.
+const LONG_PAUSE: u64 = 1_000_000;
+const COUNTED_PAUSE: u64 = 400_000;
 
 /// Revokes a lease just before it expires, and immediately grants its ID again. The new lease must survive.
 pub struct Regrants {
@@ -88,6 +91,8 @@ pub struct RejectedRevocations {
     first_rejection: Option<Rejection>,
     /// Revocations that were sent after the lease's deadline, and applied before its expiry.
     late_revocations: u64,
+    /// For how long the leader has been frozen.
+    leader_pause: u64,
 }
 
 struct SentCall {
@@ -107,12 +112,17 @@ impl Plugin for RejectedRevocations {
         let now = cx.cluster.now();
         // With adaptive timeouts, a leader's own pause stops the countdown.
         let main = cx.cluster.group(MAIN);
-        if let Some(first) = &mut self.first_rejection
-            && let Some(leader) = main.newest_leader()
+        if let Some(leader) = main.newest_leader()
             && main.setup().has_adaptive_timeouts(leader)
             && matches!(main.node_status(leader), Some((_, _, Frozen)))
         {
-            first.seen_at += TICK;
+            self.leader_pause += TICK;
+        } else {
+            let pause = std::mem::take(&mut self.leader_pause);
+            let counted = if pause < LONG_PAUSE { COUNTED_PAUSE } else { 0 };
+            if let Some(first) = &mut self.first_rejection {
+                first.seen_at += pause.saturating_sub(counted);
+            }
         }
         self.recent_calls
             .retain(|call| now < call.sent_at + TTL / 3);

@@ -312,14 +312,20 @@ impl Site {
         self.start(host);
     }
 
-    /// A node that has moved claims no address until it has met the member there again. So if no
-    /// other member runs, nobody guards the absent hosts' addresses, as the manual says.
+    /// A node that has moved claims no address until it has met the member there again. So nobody
+    /// guards an absent host's address if no third host has the cluster's data, as the manual says.
+    /// A member that is only stopped guards it when it returns.
     fn exchange_addresses(&mut self, first: usize, second: usize) {
-        let others = (0..self.size).filter(|host| ![first, second].contains(host));
-        let others = others.map(|host| &self.hosts[host]);
-        let is_absent = |host: &Host| host.server().is_none() || host.cluster != self.cluster;
-        if others.clone().all(is_absent) {
-            self.released.extend(others.map(|host| host.url.clone()));
+        let unmoved = (0..self.size).filter(|host| ![first, second].contains(host));
+        let has_data = |host: usize| self.hosts[host].cluster == self.cluster;
+        for host in unmoved.clone() {
+            let is_absent = self.hosts[host].server().is_none() || !has_data(host);
+            let is_guarded = unmoved
+                .clone()
+                .any(|other| other != host && has_data(other));
+            if is_absent && !is_guarded {
+                self.released.insert(self.hosts[host].url.clone());
+            }
         }
         self.rotate(&[first, second]);
     }
