@@ -27,7 +27,7 @@
 //!
 //! 1. An ended lease is never renewed while the log has its record.
 //! 2. An expiry fails if its proposer has missed a renewal. This also holds after truncation: the
-//!    log keeps the latest record of up to [`MAX_LEASE_RECORDS`] leases.
+//!    log keeps the latest record of up to [`crate::MAX_LEASE_RECORDS`] leases.
 //! 3. A copy is released only by ID and mark, so an unrelated lease with the same ID is safe.
 //!
 //! Deadlines and permissions are not stored here. In `raftwerk-node`, `leases::shared` tracks the
@@ -40,7 +40,6 @@
 //! `an_expiry_that_has_missed_a_renewal_fails` and `a_truncated_renewal_still_prevents_an_expiry`
 //! (2), and `from_format_7_on_a_shared_lease_is_only_released_by_its_mark` (3).
 
-use crate::limits::MAX_LEASE_RECORDS;
 use crate::result::CommandResult;
 use crate::store::{RevisionChanges, Store};
 use crate::table::{Row, Table};
@@ -162,14 +161,17 @@ impl LeaseLog {
             .map_or(self.truncated, |record| record.sequence)
     }
 
-    /// Appends a record, which replaces any earlier record of the same lease. If the log is full,
-    /// the oldest record is dropped.
+    /// Appends a record, which replaces any earlier record of the same lease.
     pub(crate) fn append(&mut self, record: LeaseRecord) {
         if let Some(ByLease(replaced)) = self.by_lease.insert(ByLease(record)) {
             self.records.remove(&replaced.sequence);
         }
         self.records.insert(record);
-        if self.records.len() > MAX_LEASE_RECORDS {
+    }
+
+    /// Drops the oldest record if there are more than `capacity`.
+    fn truncate(&mut self, capacity: usize) {
+        if self.records.len() > capacity {
             let oldest = self.records.remove_at(0);
             self.by_lease.remove(&oldest.lease);
             self.truncated = oldest.sequence;
@@ -229,6 +231,7 @@ impl Store {
         let mut succeeded = true;
         for lease in leases {
             succeeded &= log.update(lease, step);
+            log.truncate(self.capacities.lease_records);
         }
         // Like a compare-and-set, the command reports only whether every update succeeded.
         CommandResult::Compared {

@@ -103,3 +103,25 @@ pub const MAX_LEASE_RECORDS: usize = 100_000;
 /// A store remembers this many key intervals that migrations have moved. To make room for another,
 /// it forgets the oldest, and compacts the history of all keys up to that migration.
 pub const MAX_MIGRATED_INTERVALS: usize = 1_024;
+
+/// The sizes at which a store's tables evict their oldest entry. A server always has the default.
+/// The simulator also runs with smaller ones, so that a short run overflows the tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capacities {
+    /// From 1 to [`MAX_SESSIONS`].
+    pub sessions: usize,
+    /// From 1 to [`MAX_LEASE_RECORDS`].
+    pub lease_records: usize,
+    /// From 1 to [`MAX_MIGRATED_INTERVALS`].
+    pub migrated_intervals: usize,
+}
+
+impl Default for Capacities {
+    fn default() -> Capacities {
+        Capacities {
+            sessions: MAX_SESSIONS,
+            lease_records: MAX_LEASE_RECORDS,
+            migrated_intervals: MAX_MIGRATED_INTERVALS,
+        }
+    }
+}

@@ -117,7 +117,7 @@ impl Store {
 
     /// The last revision at which any key may have been replaced without an event, or 0. That
     /// happens in a restore, and in a migration whose intervals the store has not recorded.
-    pub(crate) fn last_untracked_skip(&self) -> u64 {
+    pub fn last_untracked_skip(&self) -> u64 {
         let migrated = self.migrated.as_ref();
         migrated.map_or(self.origin(), |migrated| migrated.last_untracked_skip)
     }
@@ -143,7 +143,9 @@ impl Store {
             intervals.push((self.revision, keys.clone()));
         }
         // If there are too many intervals now, forget the oldest ones.
-        let excess = intervals.len().saturating_sub(MAX_MIGRATED_INTERVALS);
+        let excess = intervals
+            .len()
+            .saturating_sub(self.capacities.migrated_intervals);
         for (revision, keys) in Vec::from_iter(intervals.drain(..excess)) {
             self.compact_past_migration(revision, &keys);
         }

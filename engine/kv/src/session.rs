@@ -1,12 +1,11 @@
 //! Client sessions, which deduplicate retried requests (Raft thesis, section 6.3).
 //!
 //! A client has one request in flight at a time, so each session caches only its latest sequence
-//! number and result. Sessions are replicated state. Beyond [`MAX_SESSIONS`], the least recently
-//! used one is evicted. Recency is measured in log indexes, so all replicas agree. The total size
+//! number and result. Sessions are replicated state. Beyond [`crate::MAX_SESSIONS`], the least
+//! recently used one is evicted. Recency is measured in log indexes, so all replicas agree. The total size
 //! of cached values is limited too.
 
 use crate::command::SessionTag;
-use crate::limits::MAX_SESSIONS;
 use crate::result::CommandResult;
 use crate::table::{Row, Table};
 
@@ -71,11 +70,11 @@ impl Sessions {
 
     /// Opens a session in the log entry at `index`, with the first free ID from `id` on. Closes the
     /// least recently used session if there are too many.
-    pub fn open(&mut self, index: u64, mut id: u64) -> CommandResult {
+    pub fn open(&mut self, index: u64, mut id: u64, capacity: usize) -> CommandResult {
         while self.table.get(&id).is_some() {
             id += 1;
         }
-        if self.table.len() >= MAX_SESSIONS {
+        if self.table.len() >= capacity {
             let lru_order = |session: &Session| (session.info.last_used, session.info.id);
             if let Some((_, evicted_id)) = self.table.iter().map(lru_order).min() {
                 self.close(evicted_id);

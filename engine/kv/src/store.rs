@@ -30,7 +30,7 @@ use crate::history::{Change, History};
 use crate::import::Imports;
 use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases, NO_LEASE};
-use crate::limits::MAX_SESSION_CACHE_BYTES;
+use crate::limits::{Capacities, MAX_SESSION_CACHE_BYTES};
 use crate::migrated::Migrated;
 use crate::record::{Header, Record};
 use crate::result::{CommandResult, StoreError};
@@ -54,6 +54,8 @@ pub struct Store {
     pub(crate) sessions: Sessions,
     pub(crate) leases: Leases,
     pub(crate) history: HistoryState,
+    /// Not part of a snapshot.
+    pub(crate) capacities: Capacities,
     // Each of the remaining features came with a version of the log entry encoding (a request
     // format). The first entry in that format enables the feature, on all replicas alike.
     /// The revision and the bytes of the host's settings. `None` until the first request of format
@@ -112,11 +114,24 @@ impl Store {
             sessions: Sessions::new(),
             leases: Leases::new(),
             history: HistoryState::Recent(History::new(0)),
+            capacities: Capacities::default(),
             settings: None,
             imports: None,
             lease_log: None,
             migrated: None,
         }
+    }
+
+    /// Shrinks the tables, for simulations. Capacities determine the effect of entries, so set the
+    /// same ones on every replica, in a new store and after each snapshot is decoded.
+    #[must_use]
+    pub fn with_capacities(self, capacities: Capacities) -> Store {
+        Store { capacities, ..self }
+    }
+
+    /// The sizes at which the tables evict.
+    pub fn capacities(&self) -> Capacities {
+        self.capacities
     }
 
     /// Applies the committed entry at `index`. `timestamp` is the leader's time in the entry; the store
@@ -354,7 +369,10 @@ impl Store {
                     current,
                 }
             }
-            Command::OpenSession => self.sessions.open(index, self.next_session_id(index)),
+            Command::OpenSession => {
+                let id = self.next_session_id(index);
+                self.sessions.open(index, id, self.capacities.sessions)
+            }
             Command::CloseSession { session } => self.sessions.close(session),
             Command::Transaction(transaction) => {
                 let outcome = self.transact(&mut batch, transaction);

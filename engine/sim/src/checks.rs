@@ -135,6 +135,7 @@ impl Checks {
             only_safety: setup.only_safety,
             node_events: NodeEvents::new(setup.as_server),
             global_log: GlobalLog::new(setup.paper_log.then(|| setup.initial_members())),
+            oracle: Oracle::new(setup.capacities.sessions),
             ..Checks::default()
         }
     }

@@ -17,7 +17,7 @@ use crate::timeline::Obstacle;
 use crate::transact;
 use crate::workload::OperationSource;
 use raftwerk_core::{Payload, Refusal};
-use raftwerk_kv::{Command, CommandResult, KeyValue, Request, SessionTag, StoreError};
+use raftwerk_kv::{Capacities, Command, CommandResult, KeyValue, Request, SessionTag, StoreError};
 use raftwerk_wire::client::ReadMode;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -435,7 +435,11 @@ impl Client {
             }
             CommandResult::UnknownSession | CommandResult::StaleSequence { .. } => {
                 // The session is unusable, so give up. The next write opens a new session.
-                let outcome = failed_or_unknown(current.may_have_executed, "op.session_expired");
+                // If sessions are evicted, the response may be to a duplicate of an executed request.
+                let may_be_duplicate = env.setup.capacities != Capacities::default()
+                    && env.setup.network.duplicate_per_million > 0;
+                let may_have_executed = current.may_have_executed || may_be_duplicate;
+                let outcome = failed_or_unknown(may_have_executed, "op.session_expired");
                 self.finish(env, outcome);
                 self.session = None;
             }

@@ -392,7 +392,8 @@ impl NodeMut<'_> {
                 options.starting = false;
             }
         }
-        let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
+        let store = store.unwrap_or_default().with_capacities(setup.capacities);
+        let mut replica = Replica::new(raft, store, options);
         replica.track_settings();
         let host_state = || Box::new(HostState::new(setup));
         self.host_state = setup.as_server.then(host_state);

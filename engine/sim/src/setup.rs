@@ -18,7 +18,7 @@ use raftwerk_core::{
     ClusterId, Config, Durable, Entry, EntryBody, Limits, LogId, Members, NodeId, Span, Switches,
     Timing,
 };
-use raftwerk_kv::{Command, Request};
+use raftwerk_kv::{Capacities, Command, Request};
 use raftwerk_wire::ids::GroupId;
 use serde::{Deserialize, Serialize};
 pub use snapshots::SnapshotModel;
@@ -95,6 +95,9 @@ pub struct Setup {
     /// them. Bit n stands for node n.
     #[serde(skip)]
     pub fixed_timeout_nodes: u32,
+    /// In a sharded cluster, the sizes of the stores' tables.
+    #[serde(skip)]
+    pub capacities: Capacities,
     /// Whether the nodes use the real server's options, and report their events to external
     /// checkers ([`GroupMut::take_node_events`](crate::GroupMut::take_node_events)).
     #[serde(default)]
@@ -353,6 +356,7 @@ impl Setup {
             initial_sessions: false,
             adaptive_timeouts: false,
             fixed_timeout_nodes: 0,
+            capacities: Capacities::default(),
             as_server: false,
             zones: None,
             group: GroupId(0),

@@ -1,5 +1,6 @@
 //! Tests that the profiles pass, and that their coverage counters reach the situations they exist for.
 
+use raftwerk_kv::Capacities;
 use raftwerk_lab::profiles::{ALIASES, CLUSTER_PROFILES, DEFAULT_STEPS, GROUP_PROFILES, Profile};
 use raftwerk_lab::runner::{Counters, Outcome, Script};
 use std::collections::BTreeMap;
@@ -222,6 +223,27 @@ fn old_clusters_overflow_their_tables() {
     let names = "site.locations_evicted site.former_members_evicted site.disk_ids_evicted
         site.old_hosts_revived";
     assert_counters_reach("joining", AtLeast(5), names);
+    assert_counters_reach("joining", AtLeast(1), "site.used_ids_merged");
+}
+
+#[test]
+fn small_tables_overflow() {
+    for profile in ["ranges", "service", "permissions", "real-log"] {
+        assert_counters_reach(profile, AtLeast(1), "tables.sessions_evicted");
+    }
+    let names = "tables.sessions_evicted tables.lease_log_overflowed
+        tables.migrated_intervals_overflowed";
+    for profile in ["migrations", "mixed"] {
+        assert_counters_reach(profile, AtLeast(1), names);
+        // The counters measure evictions, so they stay at zero with the server's capacities.
+        for outcome in (0..8).map(|seed| outcome(profile, seed)) {
+            let is_small = outcome.script.setup.capacities != Capacities::default();
+            let mut counts = names
+                .split_whitespace()
+                .map(|name| outcome.counters.get(name));
+            assert!(is_small || counts.all(|count| count == 0), "{profile}");
+        }
+    }
 }
 
 /// `liveness.majority_only` is 1 for a run whose writes succeeded while only a majority of the nodes

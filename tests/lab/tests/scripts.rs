@@ -1,5 +1,6 @@
 //! The recording, parsing and shrinking of scripts.
 
+use raftwerk_kv::Capacities;
 use raftwerk_kv::Command;
 use raftwerk_lab::profiles::{Driver, Profile, plugin};
 use raftwerk_lab::runner::{CheckError, Context, Plugin, Script};
@@ -43,6 +44,32 @@ fn scripts_record_which_nodes_have_adaptive_timeouts() {
         "adaptive except 32",
     ] {
         let text = format!("profile mixed\ntimeouts {invalid}");
+        assert!(text.parse::<Script>().is_err(), "{invalid}");
+    }
+}
+
+#[test]
+fn scripts_record_small_tables() {
+    let profile = Profile::named("mixed").unwrap();
+    let is_small = |script: &Script| script.setup.capacities != Capacities::default();
+    let small = (0..100)
+        .map(|seed| profile.script(seed))
+        .find(is_small)
+        .unwrap();
+    let printed: Script = small.to_string().parse().unwrap();
+    assert_eq!(printed.setup, small.setup);
+    // A script from before the line existed has the server's capacities, whatever its seed.
+    let old = format!("profile mixed\nseed {}", small.setup.seed);
+    assert!(!is_small(&old.parse().unwrap()));
+    for invalid in [
+        "",
+        "sessions 1",
+        "sessions 0 lease-records 1 migrated-intervals 1",
+        "sessions 4097 lease-records 1 migrated-intervals 1",
+        "lease-records 1 sessions 1 migrated-intervals 1",
+        "sessions 1 lease-records 1 migrated-intervals 1 1",
+    ] {
+        let text = format!("profile mixed\ncapacities {invalid}");
         assert!(text.parse::<Script>().is_err(), "{invalid}");
     }
 }

@@ -3,6 +3,7 @@
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Command;
 use crate::lease_log::{LeaseLog, LeaseRecord, LeaseStep, SharedLease};
+use crate::limits::MAX_LEASE_RECORDS;
 
 /// Keeps a forged snapshot from causing an overflow later.
 const MAX_SEQUENCE: u64 = u64::MAX >> 1;
@@ -52,6 +53,9 @@ pub(crate) fn read_lease_log(from: &mut Reader) -> Result<LeaseLog, DecodeError>
     let last_dropped_sequence = from.number()?;
     let mut log = LeaseLog::starting_after(last_dropped_sequence);
     let count = from.number()?;
+    if count > MAX_LEASE_RECORDS as u64 {
+        return Err(DecodeError::Inconsistent("lease log"));
+    }
     for _ in 0..count {
         let sequence = from.number()?;
         if sequence <= log.last_sequence() {
@@ -63,8 +67,8 @@ pub(crate) fn read_lease_log(from: &mut Reader) -> Result<LeaseLog, DecodeError>
             has_ended: from.flag("lease end flag")?,
         });
     }
-    // `append` drops a record if its lease occurs again or if the log is full. Neither happens with
-    // a valid snapshot, so all `count` records must still be there.
+    // `append` drops a record if its lease occurs again. That does not happen with a valid
+    // snapshot, so all `count` records must still be there.
     if log.iter().len() as u64 != count || log.last_sequence() > MAX_SEQUENCE {
         return Err(DecodeError::Inconsistent("lease log"));
     }

@@ -80,6 +80,9 @@ pub(super) struct Oracle {
     /// Positions in `changes`.
     newest_change_by_key: BTreeMap<Payload, usize>,
     sessions: BTreeMap<u64, Session>,
+    max_sessions: usize,
+    /// Their responses may still be on the way to a client.
+    evicted_sessions: BTreeMap<u64, Session>,
     leases: Vec<i64>,
     /// The oldest revision that can be read; `None` until the store keeps past versions.
     oldest_revision: Option<u64>,
@@ -97,11 +100,19 @@ pub(super) struct Oracle {
 
 impl Default for Oracle {
     fn default() -> Oracle {
+        Oracle::new(MAX_SESSIONS)
+    }
+}
+
+impl Oracle {
+    pub fn new(max_sessions: usize) -> Oracle {
         Oracle {
             revision: 1,
             changes: SharedList::default(),
             newest_change_by_key: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            max_sessions,
+            evicted_sessions: BTreeMap::new(),
             leases: Vec::new(),
             oldest_revision: None,
             settings: Vec::new(),
@@ -111,9 +122,7 @@ impl Default for Oracle {
             stores_after_migration_steps: Vec::new(),
         }
     }
-}
 
-impl Oracle {
     /// Executes the next committed command. `actual` is the real store's response, which is used
     /// only where the result depends on a migration.
     pub fn execute(
@@ -133,6 +142,10 @@ impl Oracle {
                 false => self.perform(index, &request.command, actual),
             });
         };
+        // During an import, the store rejects a write without looking at its session.
+        if is_sealed && *actual == CommandResult::Rejected(StoreError::Importing) {
+            return ExpectedResponse::NotExecuted(actual.clone());
+        }
         // Each request of a session executes at most once. A retry gets the cached response.
         let Some(session) = self.sessions.get_mut(&tag.session) else {
             return ExpectedResponse::NotExecuted(CommandResult::UnknownSession);
@@ -351,11 +364,12 @@ impl Oracle {
     /// Opens a session, and evicts the least recently used session if the limit is reached.
     /// `actual` is the real store's response to the same entry.
     fn open_session(&mut self, index: u64, actual: &CommandResult) -> CommandResult {
-        if self.sessions.len() >= MAX_SESSIONS {
+        if self.sessions.len() >= self.max_sessions {
             // Order the sessions by last use, and then by ID.
             let last_use = |(id, session): (&u64, &Session)| (session.last_used_index, *id);
             if let Some((_, oldest)) = self.sessions.iter().map(last_use).min() {
-                self.sessions.remove(&oldest);
+                self.evicted_sessions
+                    .extend(self.sessions.remove_entry(&oldest));
             }
         }
         // A session's ID is normally the index of the entry that opens it. Once keys have migrated
@@ -499,9 +513,18 @@ impl Oracle {
         })
     }
 
-    /// The index at which a session was opened, if it still is open.
+    fn open_or_evicted(&self, session: u64) -> Option<&Session> {
+        let evicted = || self.evicted_sessions.get(&session);
+        self.sessions.get(&session).or_else(evicted)
+    }
+
+    /// The index at which a session was opened, unless it was closed.
     pub fn opened_at(&self, session: u64) -> Option<u64> {
-        Some(self.sessions.get(&session)?.opened_index)
+        Some(self.open_or_evicted(session)?.opened_index)
+    }
+
+    pub fn evicted_sessions(&self) -> u64 {
+        self.evicted_sessions.len() as u64
     }
 
     /// Whether a session is open.
@@ -511,14 +534,15 @@ impl Oracle {
 
     /// The request with this tag, if it is the newest request executed in its session.
     pub fn executed(&self, tag: SessionTag) -> Option<&ExecutedRequest> {
-        let last_request = self.sessions.get(&tag.session)?.last_request.as_ref()?;
+        let last_request = self.open_or_evicted(tag.session)?.last_request.as_ref()?;
         (last_request.sequence == tag.sequence).then_some(last_request)
     }
 
     /// The approximate size of a deep copy, in bytes.
     pub fn memory(&self) -> u64 {
         // Each item is assumed to take about 64 bytes beyond its own size.
-        let sessions = self.sessions.len() * (size_of::<Session>() + 64);
+        let sessions =
+            (self.sessions.len() + self.evicted_sessions.len()) * (size_of::<Session>() + 64);
         let changes = self.changes.len() * (size_of::<Change>() + 64);
         (sessions + changes + 64 * self.newest_change_by_key.len()) as u64
     }

@@ -109,6 +109,11 @@ impl Checks {
         }
     }
 
+    /// How many sessions a full table has evicted.
+    pub fn evicted_sessions(&self) -> u64 {
+        self.oracle.evicted_sessions()
+    }
+
     /// A client was told that its write is done.
     pub fn on_acknowledged(&mut self, write: WriteResponse) {
         let id = write.id;
@@ -187,6 +192,9 @@ impl Checks {
         let is_session_expired =
             *write.result == CommandResult::UnknownSession && !self.oracle.is_open(session);
         let problem = match self.oracle.executed(tag) {
+            // The session was evicted between the request and its retry. `on_failed` checks that
+            // the client does not take this for a failure.
+            Some(executed) if is_session_expired && executed.index < write.id.index.0 => return,
             Some(executed) if executed.response != *write.result => {
                 let expected = &executed.response;
                 let reported = write.result;

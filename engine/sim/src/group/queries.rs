@@ -137,6 +137,12 @@ impl Group {
         self.checks.model_change(number)
     }
 
+    /// How many sessions the full table of the reference store has evicted.
+    #[must_use]
+    pub fn evicted_sessions(&self) -> u64 {
+        self.checks.evicted_sessions()
+    }
+
     /// The term of the entry that is committed at an index.
     #[must_use]
     pub fn committed_term(&self, index: u64) -> Option<u64> {

@@ -109,6 +109,7 @@ impl NodeMut<'_> {
             checks.on_unreadable(node, snapshot_index, &err.to_string());
             replica.store().clone()
         });
+        let store = store.with_capacities(replica.store().capacities());
         checks.on_installed(node, snapshot_index, &store);
         checks
             .node_events

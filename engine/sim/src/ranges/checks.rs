@@ -9,6 +9,7 @@
 
 use super::writers::AckedWrite;
 use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState, autoscaling_minimum};
+use crate::OperationOutcome::{Failed, Unknown};
 use crate::node::Stage;
 use raftwerk_kv::Store;
 use raftwerk_node::node::MAIN;
@@ -167,8 +168,20 @@ impl Cluster {
             let node = range.replicas[0].node;
             // A key just above the range's lower bound.
             let key = format!("{}0", range.from);
-            self.act(Event::Write { node, key })?;
+            let write = Event::Write { node, key };
+            self.act(write.clone())?;
             self.wait_until_settled()?;
+            // A writer whose session was evicted opens a new one with its next write.
+            let first_writer = 1;
+            let group = self.group(range.group);
+            let last = group.last_operation(first_writer);
+            if group.evicted_sessions() > 0
+                && let Some(Failed("op.session_expired") | Unknown("op.session_expired")) =
+                    last.map(|operation| &operation.outcome)
+            {
+                self.act(write)?;
+                self.wait_until_settled()?;
+            }
             if self.totals.written == before {
                 return Err(ClusterError::Stalled(format!(
                     "range {} accepts no write",

@@ -3,6 +3,7 @@
 use super::OpeningStep;
 use crate::plugins::{CLIENTS, faults::DRIFT_PPM};
 use crate::runner::{Source, Streams};
+use raftwerk_kv::Capacities;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Setup, World};
 use raftwerk_wire::ranges::RangeChange;
@@ -97,7 +98,7 @@ pub fn service(seed: u64) -> Setup {
     setup.host = classic.host;
     setup.host.busy_max = classic.host.busy_max.min(5_000);
     setup.zones = Some(0);
-    with_migrations(with_server_timeouts(setup))
+    with_migrations(with_small_tables(with_server_timeouts(setup)))
 }
 
 pub fn permissions(seed: u64) -> Setup {
@@ -110,7 +111,10 @@ pub fn real_log(seed: u64) -> Setup {
 
 /// The smallest world, because a site runs its own nodes.
 pub fn joining(seed: u64) -> Setup {
-    random(seed, &[1], ALWAYS_AS_SERVER)
+    Setup {
+        capacities: Capacities::default(),
+        ..random(seed, &[1], ALWAYS_AS_SERVER)
+    }
 }
 
 /// A cluster of one of these sizes. In `server_percent` of the seeds, replicas use the server's options,
@@ -140,7 +144,20 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
     setup.limits.retained_entries = rng.below(5);
     setup.snapshots.chunk_bytes = 128 << rng.below(5);
     setup.zones = Some(zones);
-    with_server_timeouts(setup)
+    with_small_tables(with_server_timeouts(setup))
+}
+
+/// In one seed of eight, the stores' tables are so small that they overflow, as in an old cluster.
+fn with_small_tables(mut setup: Setup) -> Setup {
+    let mut rng = Streams::new(setup.seed).claim(Source::Capacities);
+    if rng.below(8) == 0 {
+        setup.capacities = Capacities {
+            sessions: rng.within(2, 4) as usize,
+            lease_records: rng.within(2, 6) as usize,
+            migrated_intervals: rng.within(1, 2) as usize,
+        };
+    }
+    setup
 }
 
 /// Turns on adaptive timeouts. In a fifth of the seeds, the cluster is in the middle of an upgrade,

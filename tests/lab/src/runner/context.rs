@@ -2,6 +2,7 @@
 
 use super::CheckError;
 use crate::plugins::{backups::Backup, clients::Clients, ledger::ExpectedState};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action, GroupMut, HostAction};
 use raftwerk_wire::ids::{GroupId, NodeId};
@@ -195,6 +196,20 @@ impl Context {
         );
         self.count("migrations.completed", totals.switches);
         self.count("migrations.aborted", totals.aborts);
+        // No run restores `main`, so only a full table makes it forget a record or an interval.
+        if let Some(store) = self.clients.newest_stores.get(&MAIN) {
+            let has_dropped_record = store.lease_log().is_some_and(|log| log.truncated() > 0);
+            let has_dropped_interval = store.last_untracked_skip() > 0;
+            self.count("tables.lease_log_overflowed", has_dropped_record.into());
+            self.count(
+                "tables.migrated_intervals_overflowed",
+                has_dropped_interval.into(),
+            );
+        }
+        for group in self.cluster.groups() {
+            let evicted = self.cluster.group(group).evicted_sessions();
+            self.count("tables.sessions_evicted", evicted);
+        }
     }
 
     pub(super) fn count_totals(&mut self) {

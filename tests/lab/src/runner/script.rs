@@ -4,6 +4,7 @@
 //! profile migrations
 //! seed 7
 //! timeouts adaptive except 2
+//! capacities sessions 3 lease-records 4 migrated-intervals 1
 //! plugins reads backups
 //! at 500ms Change {"do":"add","name":"p","from":"j","to":"n"}
 //! at 750ms Crash 2
@@ -15,6 +16,7 @@
 //! is stored as a playground [`Run`] instead, which also holds its setup.
 
 use crate::profiles::{Driver, GROUP_PROFILES, PluginEntry, Profile};
+use raftwerk_kv::Capacities;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Action, Run, Setup, TimedAction};
 use serde_json::{Value, json};
@@ -48,7 +50,12 @@ pub enum ScriptError {
 pub enum LineError {
     #[error("expected `adaptive` or `adaptive except NODE...`, found `{0}`")]
     Timeouts(String),
-    #[error("expected seed, timeouts, plugins, at, heal or expect, found `{0}`")]
+    #[error(
+        "expected `sessions N lease-records N migrated-intervals N`, each from 1 to the server's \
+         limit, found `{0}`"
+    )]
+    Capacities(String),
+    #[error("expected seed, timeouts, capacities, plugins, at, heal or expect, found `{0}`")]
     Keyword(String),
     #[error("invalid seed `{0}`")]
     Seed(String),
@@ -165,6 +172,7 @@ impl Script {
                 self.setup = Setup {
                     adaptive_timeouts: self.setup.adaptive_timeouts,
                     fixed_timeout_nodes: self.setup.fixed_timeout_nodes,
+                    capacities: self.setup.capacities,
                     ..(self.profile.setup)(seed)
                 };
             }
@@ -172,6 +180,10 @@ impl Script {
                 let fixed = parse_timeouts(rest).ok_or_else(|| LineError::Timeouts(rest.into()))?;
                 self.setup.adaptive_timeouts = true;
                 self.setup.fixed_timeout_nodes = fixed;
+            }
+            ("capacities", rest) => {
+                self.setup.capacities =
+                    parse_capacities(rest).ok_or_else(|| LineError::Capacities(rest.into()))?;
             }
             ("plugins", names) => {
                 let known = Vec::from_iter(self.profile.plugins.iter().map(|plugin| plugin.name));
@@ -237,6 +249,22 @@ fn parse_timeouts(text: &str) -> Option<u32> {
     }
 }
 
+fn parse_capacities(text: &str) -> Option<Capacities> {
+    let max = Capacities::default();
+    let mut words = text.split_whitespace();
+    let mut next = |name, max| {
+        words.next().filter(|word| *word == name)?;
+        let capacity = words.next()?.parse().ok();
+        capacity.filter(|capacity| (1..=max).contains(capacity))
+    };
+    let capacities = Capacities {
+        sessions: next("sessions", max.sessions)?,
+        lease_records: next("lease-records", max.lease_records)?,
+        migrated_intervals: next("migrated-intervals", max.migrated_intervals)?,
+    };
+    words.next().is_none().then_some(capacities)
+}
+
 fn parse_action(text: &str) -> Result<Event, LineError> {
     let value = match first_word(text) {
         (name, "") => Ok(json!(name)),
@@ -263,6 +291,7 @@ impl FromStr for Script {
         // Scripts of 0.9.0 and earlier have no `timeouts` line. Only one profile had adaptive ones.
         script.setup.adaptive_timeouts = name == "adaptive-mixed";
         script.setup.fixed_timeout_nodes = 0;
+        script.setup.capacities = Capacities::default();
         for (number, line) in lines {
             script
                 .parse_line(line)
@@ -285,6 +314,14 @@ impl fmt::Display for Script {
             let fixed = String::from_iter(fixed.map(|node| format!(" {node}")));
             let except = if fixed.is_empty() { "" } else { " except" };
             writeln!(out, "timeouts adaptive{except}{fixed}")?;
+        }
+        let capacities = self.setup.capacities;
+        if capacities != Capacities::default() {
+            writeln!(
+                out,
+                "capacities sessions {} lease-records {} migrated-intervals {}",
+                capacities.sessions, capacities.lease_records, capacities.migrated_intervals
+            )?;
         }
         if !self.plugins.is_empty() {
             writeln!(out, "plugins {}", self.plugins.join(" "))?;

@@ -46,6 +46,7 @@ pub enum Source {
     Permissions,
     Site,
     Timeouts,
+    Capacities,
 }
 
 /// Hands out the streams of one run.

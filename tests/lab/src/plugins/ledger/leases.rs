@@ -6,12 +6,12 @@
 use crate::plugins::clients::Clients;
 use crate::runner::CheckError;
 use raftwerk_core::Time;
-use raftwerk_kv::{CommandResult, Lease, SharedLease};
+use raftwerk_kv::{Command, CommandResult, Lease, LeaseStep, Request, SharedLease};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// After a lease has ended in `main`, a range's leader must delete its copy before it has committed
 /// new entries this many times. The first commit shows that the leader accepts proposals, so the
@@ -57,6 +57,9 @@ struct Record {
     /// Whether a range was recovered after the lease was granted, which may have lost or restored
     /// it.
     predates_recovery: bool,
+    /// The full lease log has dropped the lease's end. A late renewal then succeeds, and guarantees
+    /// nothing.
+    is_end_forgotten: bool,
 }
 
 /// A lease that the `main` group has recorded as ended, but of which a range still has a copy. The
@@ -82,6 +85,8 @@ pub struct ExpectedLeases {
     /// The number of migrations when the copies were last checked.
     checked_migration_count: u64,
     stale_copies: BTreeMap<GroupId, StaleCopy>,
+    /// The shared leases whose end the lease log has recorded.
+    logged_ends: BTreeSet<SharedLease>,
 }
 
 impl ExpectedLeases {
@@ -97,7 +102,8 @@ impl ExpectedLeases {
         sent_at: u64,
         incarnation: Incarnation,
     ) -> Result<(), CheckError> {
-        self.record(lease).last_renewal = Some((sent_at, incarnation));
+        let record = self.record(lease);
+        record.last_renewal = (!record.is_end_forgotten).then_some((sent_at, incarnation));
         self.check(lease)
     }
 
@@ -162,6 +168,7 @@ impl ExpectedLeases {
             Some(time - previous)
         });
         self.now += elapsed.max().unwrap_or(0);
+        self.note_forgotten_ends(clients);
         for (observation, _, result) in clients.applied() {
             // A key migration or an import may remove a lease from one group's store, although the
             // lease lives on. That is not an end.
@@ -194,6 +201,41 @@ impl ExpectedLeases {
         map.ranges
             .iter()
             .try_for_each(|range| self.check_release(cluster, range))
+    }
+
+    /// Finds the leases whose end a full lease log has dropped, which only a small one does.
+    fn note_forgotten_ends(&mut self, clients: &Clients) {
+        for (observation, entry, result) in clients.applied() {
+            let CommandResult::Compared { succeeded, .. } = *result else {
+                continue;
+            };
+            let Ok(Command::SharedLeases { step, leases }) =
+                Request::decode(entry).map(|request| request.command)
+            else {
+                continue;
+            };
+            let log = observation.store.lease_log();
+            let has_ended = |lease: &SharedLease| {
+                (succeeded && step != LeaseStep::Renew)
+                    || log.is_some_and(|log| log.has_ended(*lease))
+            };
+            self.logged_ends
+                .extend(leases.into_iter().filter(has_ended));
+        }
+        let main = clients.newest_stores.get(&MAIN);
+        let log = main.and_then(|store| store.lease_log());
+        let Some(log) = log.filter(|log| log.truncated() > 0) else {
+            return;
+        };
+        for lease in self
+            .logged_ends
+            .extract_if(.., |lease| !log.has_ended(*lease))
+        {
+            if let Some(record) = self.records.get_mut(&lease.id) {
+                record.is_end_forgotten = true;
+                record.last_renewal = None;
+            }
+        }
     }
 
     fn record(&mut self, lease: i64) -> &mut Record {

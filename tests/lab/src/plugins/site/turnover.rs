@@ -12,6 +12,11 @@ use raftwerk_wire::ids::NodeId;
 /// Far above the IDs that a run assigns.
 const FIRST_UNUSED_ID: u64 = 1_000_000;
 
+const FIRST_SCATTERED_ID: u64 = 2 * FIRST_UNUSED_ID;
+
+/// More than a directory has intervals.
+const SCATTERED_IDS: usize = 1_100;
+
 const REMOVAL_ATTEMPTS: u64 = 100;
 
 impl Site {
@@ -41,6 +46,31 @@ impl Site {
                 self.counters.add(name, is_evicted.into());
             }
         }
+        if visitors.is_multiple_of(2) {
+            self.scatter_used_ids()?;
+        }
+        Ok(())
+    }
+
+    /// Gives each directory more intervals of used IDs than it keeps, as if an operator had assigned
+    /// only every second ID. The next node must still get an unused one.
+    fn scatter_used_ids(&mut self) -> Result<(), CheckError> {
+        let ids = (FIRST_SCATTERED_ID..).step_by(2).take(SCATTERED_IDS);
+        for host in &mut self.hosts[..self.size] {
+            host.stop();
+            host.stored.used_ids.add(ids.clone().map(|id| [id, id]));
+        }
+        self.start_all();
+        self.wait_until_steady()?;
+        let (NodeId(id), _) = self.visit()?;
+        if ids.clone().any(|used| used == id) {
+            return Err(format!("EachIdOnce: an old cluster assigns {id} again").into());
+        }
+        // The lowest intervals were merged, so the first gap is no longer free.
+        let is_merged = id > FIRST_SCATTERED_ID + 1;
+        self.counters.add("site.used_ids_merged", is_merged.into());
+        self.wait_until_steady()?;
+        self.hosts.truncate(self.neighbors().end);
         Ok(())
     }
 

@@ -339,10 +339,12 @@ impl Watchers {
                 Ok(None) => {}
                 // A read fails only if the node has canceled the watch, because its next events
                 // were compacted. That is a violation until the watch has survived its allowance of
-                // compactions.
+                // compactions. A small table of migrated intervals may forget a migration that the
+                // watch has yet to pass. A server's table outlasts any allowance.
                 Err(_)
                     if self.compaction_counts[&connection.node]
-                        < connection.cancelable_at_compaction =>
+                        < connection.cancelable_at_compaction
+                        && !is_behind_forgotten_migration(&position.request, &store) =>
                 {
                     return Err("is overtaken by a compaction".into());
                 }
@@ -371,4 +373,9 @@ fn request(rng: &mut Stream, revision: u64) -> Watch {
     watch.deletes = filter != 1;
     watch.previous = rng.below(2) == 0;
     watch
+}
+
+fn is_behind_forgotten_migration(watch: &Watch, store: &Store) -> bool {
+    store.capacities().migrated_intervals < raftwerk_kv::MAX_MIGRATED_INTERVALS
+        && watch.progress() < store.last_untracked_skip()
 }
