@@ -79,8 +79,9 @@ impl Verdicts {
     /// Adds a peer's verdicts. They may be about clusters that are long gone, so they do not
     /// displace the first half of the table.
     fn adopt(&mut self, peer: &Verdicts) {
+        let position = self.tolerated.len().min(MAX_RIVALS / 2);
         for cluster in peer.tolerated.iter().take(MAX_RIVALS).rev() {
-            self.insert(self.tolerated.len().min(MAX_RIVALS / 2), cluster);
+            self.insert(position, cluster);
         }
     }
 

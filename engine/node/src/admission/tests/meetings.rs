@@ -264,6 +264,16 @@ fn overruled_cluster_that_runs_outlasts_later_verdicts() {
 }
 
 #[test]
+fn new_node_keeps_the_order_of_adopted_verdicts() {
+    let mut case = Case::accidental();
+    case.meeting.theirs = case.meeting.ours.clone();
+    let reported = Vec::from_iter((200..216).map(|number| ClusterId(number).to_string()));
+    case.meeting.theirs.verdicts.tolerated = reported.clone();
+    assert!(!case.stops_after(0));
+    assert_eq!(case.admission.verdicts().tolerated, reported);
+}
+
+#[test]
 fn running_successor_is_tolerated_after_many_other_clusters() {
     let mut case = Case::accidental();
     let ours = case.meeting.ours.cluster.clone();
