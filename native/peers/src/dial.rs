@@ -152,6 +152,8 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     let mut duplicate_check = DuplicateCheck::default();
     let first_attempt = Instant::now().into_std();
     loop {
+        // `url` may be a candidate, which becomes the known address once it is reached.
+        let _pins = [&url, &link.url()].map(|url| connect::pin(&url.authority));
         let opened = open(peers, link, &url, &mut connector, &mut handshake_timeout).await;
         let disconnect = match opened {
             Err(disconnect) => {

@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 /// The maximum number of concurrent lookups.
 const MAX_LOOKUPS: usize = 64;
 
-/// The maximum number of cached host names.
+/// The number of cached host names at which all are dropped that are not in use.
 const MAX_CACHED_NAMES: usize = 256;
 
 /// The maximum number of addresses to try per name.
@@ -111,6 +111,16 @@ pub fn deprioritize(authority: &str, address: SocketAddr) {
     RESOLVER.demote(host, |ip| *ip == address.ip());
 }
 
+/// Keeps a host's addresses in the cache until it is dropped.
+#[derive(Clone, Debug, Default)]
+pub struct CachePin(Arc<()>);
+
+/// Protects a host from eviction. A peer needs its cached addresses in a DNS outage, although its
+/// last lookup may be months old.
+pub fn pin(authority: &str) -> Option<CachePin> {
+    RESOLVER.pin(authority)
+}
+
 /// A DNS cache with deduplicated lookups.
 struct Resolver {
     resolve: fn(&str) -> io::Result<Vec<IpAddr>>,
@@ -122,8 +132,7 @@ struct Resolver {
 struct Host {
     /// The result of the last successful lookup, in order of preference.
     addresses: Vec<IpAddr>,
-    /// The latest attempt to connect has succeeded.
-    was_reached: bool,
+    pin: CachePin,
     /// Receives the result of the lookup in progress.
     running: Option<watch::Receiver<Option<Lookup>>>,
 }
@@ -193,11 +202,7 @@ impl Resolver {
         time_limit: Duration,
     ) -> Result<TcpStream, ConnectError> {
         let candidates = addresses.iter().map(|ip| SocketAddr::new(*ip, port));
-        let stream = race(&candidates.collect::<Vec<_>>(), time_limit).await;
-        if let Some(host) = self.lock().get_mut(host) {
-            host.was_reached = stream.is_ok();
-        }
-        let stream = stream?;
+        let stream = race(&candidates.collect::<Vec<_>>(), time_limit).await?;
         if let Ok(address) = stream.peer_addr() {
             // Moving all other addresses to the back puts this one first.
             self.demote(host, |ip| *ip != address.ip());
@@ -210,6 +215,13 @@ impl Resolver {
         if let Some(host) = self.lock().get_mut(host) {
             host.addresses.sort_by_key(is_worse);
         }
+    }
+
+    /// Returns `None` for an IP address, which is not cached.
+    fn pin(&self, authority: &str) -> Option<CachePin> {
+        let (host, _) = authority.rsplit_once(':')?;
+        let is_name = authority.parse::<SocketAddr>().is_err();
+        is_name.then(|| entry(&mut self.lock(), host).pin.clone())
     }
 
     fn cached(&self, host: &str) -> Vec<IpAddr> {
@@ -231,16 +243,6 @@ impl Resolver {
         if hosts.values().filter(|host| host.running.is_some()).count() >= MAX_LOOKUPS {
             return Err(ConnectError::TooManyLookups);
         }
-        // Unreachable hosts go first, because a permanent peer needs its entry in a DNS outage.
-        let is_full = |hosts: &BTreeMap<String, Host>| {
-            hosts.len() >= MAX_CACHED_NAMES && !hosts.contains_key(host)
-        };
-        if is_full(&hosts) {
-            hosts.retain(|_, host| host.running.is_some() || host.was_reached);
-        }
-        if is_full(&hosts) {
-            hosts.retain(|_, host| host.running.is_some());
-        }
         let (finished, lookup) = watch::channel(None);
         let name = host.to_string();
         let work = move || {
@@ -253,7 +255,7 @@ impl Resolver {
         thread
             .spawn(work)
             .map_err(|err| ConnectError::LookupThread(err.into()))?;
-        hosts.entry(host.to_string()).or_default().running = Some(lookup.clone());
+        entry(&mut hosts, host).running = Some(lookup.clone());
         Ok(lookup)
     }
 
@@ -276,6 +278,14 @@ impl Resolver {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Host>> {
         self.hosts.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Finds or adds a host. A full cache first drops the hosts that have no lookup or pin.
+fn entry<'a>(hosts: &'a mut BTreeMap<String, Host>, name: &str) -> &'a mut Host {
+    if hosts.len() >= MAX_CACHED_NAMES && !hosts.contains_key(name) {
+        hosts.retain(|_, host| host.running.is_some() || Arc::strong_count(&host.pin.0) > 1);
+    }
+    hosts.entry(name.to_string()).or_default()
 }
 
 async fn lookup_within(

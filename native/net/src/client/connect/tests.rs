@@ -58,18 +58,18 @@ async fn slow_lookup_continues_for_next_attempt() {
     );
 }
 
+/// The removed hosts still accept connections, as behind a proxy, and the permanent peer is down.
 #[tokio::test]
-async fn names_of_removed_hosts_do_not_evict_a_reachable_one() {
-    let resolver = resolver(|host| match host {
-        "permanent" => Ok(vec![loopback(1)]),
-        _ => Err(io::Error::other("no such host")),
-    });
-    let (_listener, port) = server().await;
-    let permanent = format!("permanent:{port}");
-    assert!(resolver.connect(&permanent, TIMEOUTS).await.is_ok());
+async fn names_of_removed_peers_do_not_evict_a_permanent_one() {
+    let resolver = resolver(|_| Ok(vec![loopback(1)]));
+    let (listener, port) = server().await;
+    let _permanent = resolver.pin("permanent:0");
+    assert!(resolver.connect("permanent:0", TIMEOUTS).await.is_err());
     for host in 0..2 * MAX_CACHED_NAMES {
         let removed = format!("n{host}:{port}");
-        assert!(resolver.connect(&removed, TIMEOUTS).await.is_err());
+        let _removed = resolver.pin(&removed);
+        assert!(resolver.connect(&removed, TIMEOUTS).await.is_ok());
+        listener.accept().await.unwrap();
     }
     assert!(resolver.lock().len() <= MAX_CACHED_NAMES);
     assert_eq!(resolver.cached("permanent"), [loopback(1)]);
