@@ -46,7 +46,7 @@ const LAST_ATTEMPT_MARGIN: Duration = LEADERLESS_TIMEOUT.saturating_add(Duration
 const PERMANENT_ERRORS: [ErrorKind; 2] = [ErrorKind::TimeLimit, ErrorKind::Suspect];
 /// Errors of a node that was removed, has wrong data or none, or has stopped after a fatal error.
 /// Only another node can serve the request.
-const NODE_ERRORS: [ErrorKind; 4] = [
+pub const NODE_ERRORS: [ErrorKind; 4] = [
     ErrorKind::Removed,
     ErrorKind::Diverged,
     ErrorKind::EmptyDisk,

@@ -48,6 +48,14 @@ pub fn run_against(
 }
 
 #[test]
+fn prefix_delete_advises_a_rerun_only_if_the_node_can_serve_again() {
+    for (kind, is_advised) in [(ErrorKind::NoLeader, true), (ErrorKind::Removed, false)] {
+        let (_, text) = run_against("del p/ --prefix", move |_| error(kind, "not served"));
+        assert_eq!(text.contains("Run the command again"), is_advised, "{text}");
+    }
+}
+
+#[test]
 fn a_rejected_retry_does_not_hide_a_lost_response() {
     let lines = [
         "range abort",

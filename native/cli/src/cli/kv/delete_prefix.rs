@@ -9,7 +9,7 @@ use super::pages::request_page;
 use super::undo::Undo;
 use super::{name, path};
 use crate::cli::ClientFlags;
-use crate::cli::endpoints::{Endpoints, parse_json, percent_encode};
+use crate::cli::endpoints::{Endpoints, NODE_ERRORS, parse_json, percent_encode};
 use crate::cli::output::{Failure, Output};
 use crate::cli::progress::Progress;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -70,10 +70,10 @@ pub async fn delete_prefix(
 }
 
 /// Whether the same command may succeed later. It cannot if the request itself or its credentials
-/// were rejected.
+/// were rejected, or if the node will not serve again.
 fn is_temporary(failure: &Failure) -> bool {
     match failure.server_error {
-        Some(TooOld) => false,
+        Some(kind) if kind == TooOld || NODE_ERRORS.contains(&kind) => false,
         Some(kind) => matches!(kind.status(), 408..=410 | 421 | 429 | 500..),
         None => failure.outcome_unknown || failure.kind == "unreachable",
     }
