@@ -185,11 +185,12 @@ fn d8_hung_leader_disk_hands_over_to_slow_followers() {
     assert!(took >= Some(Span::millis(800)), "{took:?}");
 }
 
+/// The test ends before eight timeouts, when S1 would resign without any proof.
 #[test]
 fn hung_leader_disk_hands_over_once_a_returned_voter_is_fast() {
     let mut disks = TimedDisks::new(led_by_s1(), [HUNG, FAST, HUNG]);
     disks.cluster.propose(S1, Ticket(1), "x").unwrap();
-    disks.run_for(Span::millis(2_000));
+    disks.run_for(Span::millis(1_500));
     disks.latency[2] = FAST;
     disks.run_for(Span::millis(100));
     disks.cluster.propose(S1, Ticket(2), "y").unwrap();
