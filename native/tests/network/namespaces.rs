@@ -83,8 +83,10 @@ impl Network {
 
     /// Starts a node on a machine. `data` numbers its data directory: 3 selects `d3`.
     pub fn start_with_data(&mut self, machine: u8, data: u8, flags: &str) {
-        let mut node = Command::new("nsenter");
-        node.arg(format!("--net=/run/netns/m{machine}"))
+        // As after a script's `&`, SIGINT is ignored. The group's leader is outside the PID namespace.
+        let mut node = Command::new("sh");
+        node.args(["-c", r#"trap '' INT; exec nsenter "$@""#, "sh"])
+            .arg(format!("--net=/run/netns/m{machine}"))
             .args([
                 PROGRAM,
                 "node",

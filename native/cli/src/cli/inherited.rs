@@ -1,4 +1,4 @@
-//! The signal dispositions, signal mask and standard streams with which this process was started.
+//! The signal dispositions, signal mask, standard streams and process group with which this process was started.
 //!
 //! A job or a restarted node must get the same ones. Rust's runtime ignores SIGPIPE and reopens closed
 //! streams before `main`, so they are recorded even earlier, by a constructor.
@@ -6,6 +6,7 @@
 #![allow(unsafe_code)]
 
 use libc::c_int;
+use rustix::process::Pid;
 use std::mem::zeroed;
 use std::ops::RangeInclusive;
 use std::os::unix::process::CommandExt;
@@ -77,6 +78,13 @@ pub fn is_ignored(signal: c_int) -> bool {
 /// Whether the parent process has ignored or blocked a signal for this one, as `nohup` does.
 pub fn is_suppressed(signal: c_int) -> bool {
     is_ignored(signal) || BLOCKED.contains(signal)
+}
+
+/// Whether this process is in the process group that `leader` leads.
+pub fn is_in_group(leader: Pid) -> bool {
+    // The result is 0 if the group's leader is outside the PID namespace.
+    // SAFETY: This call only reads an ID.
+    unsafe { libc::getpgrp() == leader.as_raw_pid() }
 }
 
 /// Makes a command start in the recorded state, except that it does not ignore the signals in `heeded`.

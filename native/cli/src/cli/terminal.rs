@@ -1,6 +1,7 @@
 //! Job control for commands that must keep renewing a lease.
 
-use rustix::process::{Signal, getpgrp};
+use crate::cli::inherited::is_in_group;
+use rustix::process::Signal;
 use rustix::termios::{LocalModes, tcgetattr, tcgetpgrp};
 use std::fs::File;
 use std::io::stdin;
@@ -29,7 +30,7 @@ pub fn has_controlling_terminal() -> bool {
 
 /// Whether this is the controlling terminal, and another process group is in its foreground.
 fn is_background(terminal: impl AsFd) -> bool {
-    tcgetpgrp(terminal).is_ok_and(|foreground| foreground != getpgrp())
+    tcgetpgrp(terminal).is_ok_and(|foreground| !is_in_group(foreground))
 }
 
 /// Whether output must be dropped. Under `stty tostop`, a background process that writes to its

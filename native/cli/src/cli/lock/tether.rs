@@ -6,7 +6,7 @@
 
 #![allow(unsafe_code)]
 
-use crate::cli::terminal;
+use crate::cli::{inherited, terminal};
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{self, Pid, Signal};
 use std::io;
@@ -30,10 +30,7 @@ impl WrapperGroup {
     /// script. Call this before forking the holder, so that both processes hold the sockets.
     pub fn tie() -> Option<WrapperGroup> {
         let wrapper = process::getpid();
-        // rustix's `getpgrp` cannot represent a group whose leader is outside the PID namespace.
-        // SAFETY: This call only reads an ID.
-        let is_leader = unsafe { libc::getpgrp() } == wrapper.as_raw_pid();
-        if !is_leader || !terminal::has_controlling_terminal() {
+        if !inherited::is_in_group(wrapper) || !terminal::has_controlling_terminal() {
             return None;
         }
         tie_group(wrapper).ok().map(WrapperGroup)

@@ -4,10 +4,10 @@
 //! A closed terminal cannot tell which job was in its foreground, and `fg` need not send a signal, so
 //! the terminal is polled.
 
-use crate::cli::inherited::{is_ignored, is_suppressed};
+use crate::cli::inherited::{is_ignored, is_in_group, is_suppressed};
 use rustix::fs::{Mode, OFlags, open};
 use rustix::io::Errno;
-use rustix::process::{Signal, getpgrp, getpid, kill_process};
+use rustix::process::{Signal, getpid, kill_process};
 use rustix::termios::tcgetpgrp;
 use std::io;
 use std::time::Duration;
@@ -62,10 +62,10 @@ fn is_foreground() -> Result<bool, Errno> {
         OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC,
         Mode::empty(),
     )?;
-    Ok(tcgetpgrp(terminal)? == getpgrp())
+    tcgetpgrp(terminal).map(is_in_group)
 }
 
 /// A script's `&` leaves the command in the script's process group, with SIGINT ignored.
 pub(super) fn is_script_job() -> bool {
-    is_ignored(libc::SIGINT) && getpgrp() != getpid()
+    is_ignored(libc::SIGINT) && !is_in_group(getpid())
 }
