@@ -34,6 +34,11 @@ impl Plugin for Hints {
                 let [replica, peer] = [(); 2].map(|()| self.rng.within(1, setup.nodes));
                 cx.cluster.group_mut(group).hint_transmitting(replica, peer);
                 cx.count("hints.transmitting", 1);
+                let raft = cx.cluster.group(group).raft(replica);
+                let leader = raft.and_then(|raft| raft.view().leader());
+                if peer != replica && leader.is_some_and(|id| [replica, peer].contains(&id.0)) {
+                    cx.hinted_at.insert((group, replica), cx.cluster.now());
+                }
             }
             let sends_false_hints = self.rng.below(64) == 0;
             for replica in 1..=cx.cluster.group(group).setup().nodes {

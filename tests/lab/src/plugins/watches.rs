@@ -58,6 +58,12 @@ impl Plugin for Watches {
                 state.access.observe(observation);
                 state.observe_leader(observation, cx.cluster.now());
             }
+            // A transmission hint counts as contact. A false one arrives even over a cut link.
+            for (&replica, since) in &mut state.last_contact {
+                if let Some(&hinted_at) = cx.hinted_at.get(&(group, replica)) {
+                    *since = hinted_at.max(*since);
+                }
+            }
             state.check_isolated(cx.cluster.group(group))?;
             state
                 .watchers

@@ -62,6 +62,8 @@ pub struct Context {
     pub(crate) backups: Vec<Backup>,
     /// The groups that a recovery replaced in this tick.
     pub(crate) recovered: Vec<GroupId>,
+    /// By group and replica, the time of the last transmission hint between a leader and a follower.
+    pub(crate) hinted_at: BTreeMap<(GroupId, u64), u64>,
     /// The workloads' calls, polled by the `ledger` plug-in.
     pub(crate) clients: Clients,
     /// The rate of the last [`Event::Load`].
@@ -85,6 +87,7 @@ impl Context {
             expected: ExpectedState::default(),
             backups: Vec::new(),
             recovered: Vec::new(),
+            hinted_at: BTreeMap::new(),
             clients: Clients::default(),
             load_rate: 0,
             inconclusive: None,
