@@ -92,6 +92,8 @@ struct Site {
     checked_term: Term,
     /// The addresses that a member has moved away from, until a quorum has seen another there.
     released: BTreeSet<String>,
+    /// Each host that has moved, paired with each that was absent then and has not connected to it since.
+    unseen_since_move: BTreeSet<(usize, usize)>,
     /// The other clusters that were created at such an address, or have moved. They may serve.
     deliberate: BTreeSet<ClusterId>,
     /// Nodes of the first cluster may stop, after a recovery, a tried backup or a wipe under `--id`.
@@ -140,6 +142,7 @@ impl Site {
             writes: BTreeMap::new(),
             checked_term: Term(0),
             released: BTreeSet::new(),
+            unseen_since_move: BTreeSet::new(),
             deliberate: BTreeSet::new(),
             has_superseded: false,
             first_disks: BTreeMap::new(),

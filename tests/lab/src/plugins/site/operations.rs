@@ -232,7 +232,7 @@ impl Site {
                 self.hosts[host].replace_disk();
                 self.start_with(host, Command::Bootstrap);
             }
-            Operation::ExchangeAddresses(first, second) => self.exchange_addresses(first, second),
+            Operation::ExchangeAddresses(first, second) => self.rotate(&[first, second]),
             Operation::RotateAddresses => self.rotate(&Vec::from_iter(0..self.size)),
             Operation::MoveToNewAddress(host) => {
                 self.move_host(host);
@@ -310,24 +310,6 @@ impl Site {
         self.hosts[host].stop();
         self.hosts[host].url = self.new_url();
         self.start(host);
-    }
-
-    /// A node that has moved claims no address until it has met the member there again. So nobody
-    /// guards an absent host's address if no third host has the cluster's data, as the manual says.
-    /// A member that is only stopped guards it when it returns.
-    fn exchange_addresses(&mut self, first: usize, second: usize) {
-        let unmoved = (0..self.size).filter(|host| ![first, second].contains(host));
-        let has_data = |host: usize| self.hosts[host].cluster == self.cluster;
-        for host in unmoved.clone() {
-            let is_absent = self.hosts[host].server().is_none() || !has_data(host);
-            let is_guarded = unmoved
-                .clone()
-                .any(|other| other != host && has_data(other));
-            if is_absent && !is_guarded {
-                self.released.insert(self.hosts[host].url.clone());
-            }
-        }
-        self.rotate(&[first, second]);
     }
 
     pub(super) fn rotate(&mut self, hosts: &[usize]) {

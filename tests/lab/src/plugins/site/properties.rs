@@ -205,13 +205,39 @@ impl Site {
         };
         if host.cluster == self.cluster {
             self.released.insert(left);
+            self.release_unguarded(index);
         } else {
             self.deliberate.extend(host.cluster);
         }
     }
 
+    /// A node that has moved claims no address until it has met the member there again. So nobody
+    /// guards an absent host's address once all others with the cluster's data have moved, as the
+    /// manual says. A member that is only stopped guards it when it returns.
+    fn release_unguarded(&mut self, moved: usize) {
+        let has_data = |host: usize| self.hosts[host].cluster == self.cluster;
+        for host in (0..self.size).filter(|host| *host != moved) {
+            if self.hosts[host].server().is_some() && has_data(host) {
+                continue;
+            }
+            self.unseen_since_move.insert((moved, host));
+            let mut guards = (0..self.size).filter(|other| *other != host && has_data(*other));
+            if guards.all(|guard| self.unseen_since_move.contains(&(guard, host))) {
+                self.released.insert(self.hosts[host].url.clone());
+            }
+        }
+    }
+
     /// An address is guarded again once a quorum of the others has seen a member there.
     pub(super) fn reclaim_addresses(&mut self) {
+        let server = |host: usize| self.hosts[host].server();
+        self.unseen_since_move.retain(|&(moved, host)| {
+            !server(moved)
+                .zip(server(host))
+                .is_some_and(|(moved, member)| {
+                    moved.links.connection(member.hello.node) == Some(member.id)
+                })
+        });
         for index in 0..self.size {
             let url = &self.hosts[index].url;
             let Some(member) = self.server(index).filter(|_| self.released.contains(url)) else {
