@@ -349,20 +349,19 @@ impl Permissions {
             MAIN => Some(store.clone()),
             // Sometimes pretend that the node's replica of `main` lags so far that authentication
             // is still disabled in it. Faults rarely produce that much lag.
-            group if self.rng.below(8) == 0 => {
-                // The old store must already list the range that served the read. Otherwise a node
-                // with that store could not have routed the read there.
-                let has_range = |old: &Store| {
-                    let ranges = Settings::of(old).ranges.ranges;
-                    ranges.iter().any(|range| range.group == group)
-                };
-                self.last_main_without_auth.clone().filter(has_range)
-            }
+            _ if self.rng.below(8) == 0 => self.last_main_without_auth.clone(),
             _ => cx.cluster.group(MAIN).store(read.node.0).cloned(),
         };
         let Some(main) = main else {
             return Ok(());
         };
+        // A server routes a client's read by its own settings, even if it already has a replica of
+        // the range. Settings that do not list the range could not have routed the read there.
+        let routed = Settings::of(&main).ranges.ranges;
+        if read.group != MAIN && routed.iter().all(|range| range.group != read.group) {
+            cx.count("permissions.reads_of_unknown_range", 1);
+            return Ok(());
+        }
         let served = ServedRead {
             caller: &Caller::Anonymous,
             group: read.group,
