@@ -107,6 +107,8 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         ))
         .await?;
     browser.find("#sign-in-again").await?;
+    // The key's error comes and goes with its own poll, and moves the editor under a click.
+    browser.find(".item > .wrong").await?;
     browser.click("#data-save:enabled").await?;
     browser.wait_for_text("#data-now", "Sign in again").await?;
     browser.click("#sign-in-again").await?;
@@ -114,6 +116,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     browser.wait_for_text("#error", "Wrong user").await?;
     browser.sign_in("root", "changed").await?;
     browser.wait_for(&title("Healthy")).await?;
+    browser.find(".item:not(:has(> .wrong))").await?;
     browser.click("#data-save:enabled").await?;
     browser.wait_for_text("#data-keys", "Bern").await?;
     // A sign-out in another tab discards an edit.
