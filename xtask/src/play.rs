@@ -6,7 +6,7 @@
 
 mod playground;
 
-#[path = "../../native/cli/src/play/browser.rs"]
+#[path = "../../native/cli/src/ui/browser.rs"]
 mod browser;
 // xtask only validates most flags; the server reads them.
 #[allow(dead_code)]

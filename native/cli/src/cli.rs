@@ -4,63 +4,35 @@
 //! is unknown (see `output::CommandKind`). With `--json`, standard output holds exactly one JSON value,
 //! even on failure. Streaming commands print one value per line.
 
-mod access;
-mod backup;
-mod bench;
-mod check;
-mod config;
-mod elect;
-mod encoding;
-mod endpoints;
-mod files;
 mod help;
-mod hints;
-mod inherited;
-mod inspect;
-mod kv;
-mod lease;
-mod lock;
-mod maintenance;
-mod member;
-mod node;
-mod older_versions;
-mod output;
-mod progress;
-mod range;
-mod record;
-mod recover;
 mod reference;
-mod register;
 mod reorder;
-mod restore;
-mod status;
-mod terminal;
-mod txn;
 mod unused;
-mod variables;
-mod watch;
 
+pub use crate::base::VERSION;
 // Parsers of untrusted input are public so that `tests/decoders` can fuzz them.
 #[doc(hidden)]
-pub use {node::cluster_id, raftwerk_server::options::urls::member};
+pub use {crate::base::cluster_id, raftwerk_server::options::urls::member};
 
-use crate::play::{self, DEFAULT_PORT, PlayFlags};
-use anyhow::{Result, anyhow};
+use crate::base::output::{self, CommandKind, Failure, Output};
+use crate::base::{examples, hints, runtime};
+use crate::client::{ClientFlags, execute, run_client, run_streaming};
+use crate::cluster::{access, maintenance, member, record, status};
+use crate::jobs::{elect, lease, lock, register};
+use crate::keys::{files, kv, txn, watch};
+use crate::node::{self, config, variables};
+use crate::play::{self, PlayFlags};
+use crate::stores::{backup, inspect, range, recover, restore};
+use crate::{bench, check};
+use anyhow::Result;
 use clap::error::ErrorKind;
-use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
-use endpoints::Endpoints;
-use output::{CommandKind, Failure, Output};
-use raftwerk_net::tls::ClientTlsOptions;
-use raftwerk_server::options::units;
-use raftwerk_wire::client::ReadMode;
+use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
-use std::env::VarError;
 use std::ffi::OsString;
-use std::pin::{Pin, pin};
 use std::process::ExitCode;
 use std::sync::LazyLock;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 
 const STATUS_HELP: &str = "\
 Examples:
@@ -77,9 +49,6 @@ Exit status:
   3  A write condition (--if-...) was not met; nothing was changed.
 
 Requests that had no effect, for example during an election, are retried until --timeout.";
-
-/// Release and commit. Ends in `debug` for an unoptimized build.
-pub const VERSION: &str = env!("RAFTWERK_VERSION");
 
 /// Includes the feature level, because upgrade errors refer to it.
 fn version() -> &'static str {
@@ -232,10 +201,6 @@ enum CliCommand {
     },
 }
 
-fn examples(commands: &[&str]) -> String {
-    format!("Examples:\n  raftwerk {}", commands.join("\n  raftwerk "))
-}
-
 const WRITE_HELP: &str = "
 
 Exit status 2 means that the request was sent but its outcome is unknown. The write may still be
@@ -244,66 +209,6 @@ applied later, so a read cannot prove that it failed. To make a write safe to re
 const HEALTH_HELP: &str = "\
 Intended for liveness probes, such as a container health check. With several endpoints, one live node
 is enough. A live node may have no leader; use `raftwerk status --check` to check the cluster.";
-
-/// Flags shared by all subcommands that connect to a cluster.
-#[derive(Clone, Debug, Args)]
-struct ClientFlags {
-    /// Address of a node or of `raftwerk play`, such as host1:7878. Use a comma-separated list
-    /// for failover [env: RAFTWERK_ENDPOINT] [default: 127.0.0.1:7878]
-    // Not `env` and `default_value` of clap: its usage errors would show the flag as required.
-    #[arg(long = "endpoint", value_name = "URL", value_delimiter = ',')]
-    endpoints: Vec<String>,
-    /// Command timeout. Requests that are known to have had no effect are retried until it expires.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = units::within::<i64>(units::seconds, 1..=600))]
-    timeout: i64,
-    /// Credentials, or only a name with --password-file. Other local users can see a password in
-    /// command-line arguments [env: RAFTWERK_USER]
-    #[arg(long = "user", value_name = "NAME:PASSWORD")]
-    login: Option<String>,
-    /// File whose first line is the password of --user [env: RAFTWERK_PASSWORD_FILE]
-    #[arg(long, value_name = "FILE")]
-    password_file: Option<std::path::PathBuf>,
-    /// Range to operate on, or `main`. Required for leases in a range. Limits a backup to that range
-    /// [default: route by key]
-    #[arg(long, value_name = "NAME", value_parser = raftwerk_server::options::placement::name)]
-    range: Option<String>,
-    /// Print JSON.
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    tls: ClientTlsOptions,
-}
-
-impl ClientFlags {
-    /// The endpoints, with TLS, credentials and the selected range.
-    fn connect(&self) -> Result<Endpoints, Failure> {
-        let mut endpoints = self.configured_endpoints()?.with_tls(&self.tls)?;
-        let credentials =
-            access::Credentials::read(self.login.as_deref(), self.password_file.as_deref())?;
-        endpoints.credentials = credentials.map(std::sync::Arc::new);
-        Ok(endpoints.in_range(self.range.as_ref().and_then(|name| name.parse().ok())))
-    }
-
-    /// The endpoints from the flag or the environment, or the default.
-    fn configured_endpoints(&self) -> Result<Endpoints, Failure> {
-        let urls = match std::env::var(ENDPOINT) {
-            _ if !self.endpoints.is_empty() => self.endpoints.clone(),
-            Ok(text) => text.split(',').map(str::to_string).collect(),
-            Err(VarError::NotPresent) => vec![format!("http://127.0.0.1:{DEFAULT_PORT}")],
-            Err(err) => {
-                return Err(Failure::new("bad_endpoint", format!("{ENDPOINT}: {err}")));
-            }
-        };
-        Endpoints::new(&urls, self.timeout)
-    }
-}
-
-/// The environment variable equivalent of `--endpoint`.
-const ENDPOINT: &str = "RAFTWERK_ENDPOINT";
-
-fn read_mode(name: &str) -> Result<ReadMode> {
-    ReadMode::parse(name).ok_or_else(|| anyhow!("expected {}", ReadMode::NAMES))
-}
 
 /// The definition of all subcommands and flags.
 #[must_use]
@@ -374,7 +279,13 @@ pub fn main() -> ExitCode {
                 })
             })
         }
-        CliCommand::Config(flags) => output::print(settings.show(), flags.json, CommandKind::Query),
+        CliCommand::Config(flags) => {
+            let node = parse(settings.node_args()).map(|parsed| match parsed {
+                CliCommand::Node(node) => node,
+                _ => unreachable!("the arguments start with `node`"),
+            });
+            output::print(settings.show(node), flags.json, CommandKind::Query)
+        }
         CliCommand::Put(flags) => {
             run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
                 kv::put(endpoints, &flags).await
@@ -495,7 +406,8 @@ pub fn main() -> ExitCode {
             mut client_flags,
         } => {
             if let Some(pid) = pid
-                && let Err(failure) = config::probe::select_node(&mut client_flags, pid)
+                && let Err(failure) =
+                    config::probe::select_node(Cli::command(), &mut client_flags, pid)
             {
                 return output::print(Err(failure), client_flags.json, CommandKind::Query);
             }
@@ -580,56 +492,6 @@ fn serve<E: Into<FatalError>>(name: &str, work: impl Future<Output = Result<(), 
             ExitCode::from(status)
         }
     }
-}
-
-/// Runs a one-shot client command and prints its result.
-fn run_client(
-    client_flags: &ClientFlags,
-    kind: CommandKind,
-    work: impl AsyncFnOnce(&Endpoints) -> Result<Output, Failure>,
-) -> ExitCode {
-    output::print(execute(client_flags, work), client_flags.json, kind)
-}
-
-/// Runs a command that prints while it runs, and returns its exit status.
-fn run_streaming(
-    client_flags: &ClientFlags,
-    kind: CommandKind,
-    work: impl AsyncFnOnce(&Endpoints) -> Result<u8, Failure>,
-) -> ExitCode {
-    output::finish(execute(client_flags, work), client_flags.json, kind)
-}
-
-/// Runs an async client operation to completion on a single-threaded runtime.
-fn execute<T>(
-    client_flags: &ClientFlags,
-    work: impl AsyncFnOnce(&Endpoints) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let endpoints = client_flags.connect()?;
-    let mut result = None;
-    block_on(pin!(async { result = Some(work(&endpoints).await) }))?;
-    let result = result.expect("the future has completed");
-    if let (Err(failure), Some(credentials)) = (&result, &endpoints.credentials)
-        && failure.kind == "unauthenticated"
-        && let Some(slip) = credentials.slip()
-    {
-        output::warn(slip);
-    }
-    result
-}
-
-/// Not generic, so that the scheduler is compiled once instead of for every subcommand.
-fn block_on(work: Pin<&mut dyn Future<Output = ()>>) -> Result<(), Failure> {
-    let runtime = runtime(Builder::new_current_thread());
-    runtime
-        .map_err(|err| Failure::new("runtime", err.to_string()))?
-        .block_on(work);
-    Ok(())
-}
-
-fn runtime(mut builder: Builder) -> Result<Runtime> {
-    let built = builder.enable_all().build();
-    built.map_err(|err| anyhow!("cannot start threads: {err}"))
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@
 //! `process` and `fleet` (child processes), `server` (routes), `forward`, `event_hub`, `relay`,
 //! `observe`, `chaos`, `cuts`.
 
-mod browser;
 mod chaos;
 mod cuts;
 mod data_dir;
@@ -22,8 +21,9 @@ mod ports;
 mod process;
 mod relay;
 mod server;
-pub(crate) mod viewer;
 
+use crate::base::output::print_line;
+use crate::ui::browser;
 use anyhow::{Result, anyhow, bail};
 use data_dir::PlayDir;
 use raftwerk_net::pace::Capacity;
@@ -38,7 +38,6 @@ use raftwerk_net::open_files;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_server::signals::Signals;
 use std::fmt::Write as _;
-use std::io::Write as _;
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -236,9 +235,4 @@ fn describe(fleet: &Fleet, dir: &PlayDir, port: u16, is_new: bool) -> String {
     }
     text + "A node that exits stays down until you restart it in the web UI.\nCtrl-C stops all \
             nodes."
-}
-
-/// Prints a line to standard output. A closed stdout must not stop the supervisor.
-fn print_line(text: &str) {
-    let _ = writeln!(std::io::stdout(), "{text}");
 }

@@ -10,8 +10,12 @@
 //! The content security policy restricts resources to the same origin, and scripts to the UI's own
 //! files and the inline scripts of `index.html`. Only a node's page may connect to other origins.
 
+pub(crate) mod admission;
+pub(crate) mod browser;
 pub mod files;
+pub(crate) mod viewer;
 
+use crate::base::output::print_line;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};

@@ -1,6 +1,6 @@
 //! `completion` and `man`: generate shell completions and man pages.
 
-use super::output::{CommandKind, Failure, Output, print};
+use crate::base::output::{CommandKind, Failure, Output, print};
 use clap::Command;
 use clap_complete::Shell;
 use serde_json::Value;

@@ -2,7 +2,7 @@
 //!
 //! clap's global arguments would also add them to subcommands that are not clients.
 
-use super::ClientFlags;
+use crate::client::ClientFlags;
 use clap::{Args, Command};
 use std::ffi::OsString;
 

@@ -1,7 +1,7 @@
 //! Tests command-line parsing.
 
 use super::*;
-use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::client::{MemberChange, ReadMode};
 use raftwerk_wire::ids::NodeId;
 use std::path::Path;
 

@@ -4,7 +4,7 @@
 //! command's help, and is rejected here where it cannot take effect. Only the command line is
 //! checked, because environment variables apply to many commands.
 
-use super::ClientFlags;
+use crate::client::ClientFlags;
 use anyhow::{Result, anyhow};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, FromArgMatches, ValueHint};

@@ -1,0 +1,114 @@
+//! Converts binary keys and values for the command line: decoding, escaping and shell quoting.
+
+use crate::base::output::Failure;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use std::ffi::OsStr;
+use std::fmt::Write;
+use std::os::unix::ffi::OsStrExt;
+
+/// Returns an argument's bytes, optionally decoding base64.
+///
+/// # Errors
+/// The argument is not valid base64.
+pub fn bytes(arg: &OsStr, base64: bool) -> Result<Vec<u8>, Failure> {
+    if !base64 {
+        return Ok(arg.as_bytes().to_vec());
+    }
+    STANDARD.decode(arg.as_bytes()).map_err(|err| {
+        let message = format!("{} is not base64: {err}", escape_bytes(arg.as_bytes()));
+        Failure::new("usage", message)
+    })
+}
+
+/// Decodes a JSON key or value, preferring its base64 field if present.
+pub fn decode_json_bytes(text: &str, base64: Option<&str>) -> Result<Vec<u8>, Failure> {
+    let Some(base64) = base64 else {
+        return Ok(text.as_bytes().to_vec());
+    };
+    let bytes = STANDARD.decode(base64);
+    bytes.map_err(|err| Failure::new("bad_answer", format!("a node sent invalid base64: {err}")))
+}
+
+/// Encodes the bytes as base64 unless they are valid UTF-8.
+pub fn base64_if_binary(bytes: &[u8]) -> Option<String> {
+    match std::str::from_utf8(bytes) {
+        Ok(_) => None,
+        Err(_) => Some(STANDARD.encode(bytes)),
+    }
+}
+
+/// Formats bytes on one line, escaping control characters and invalid UTF-8.
+pub fn escape_bytes(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for ch in chunk.valid().chars() {
+            match ch {
+                '\\' => text.push_str("\\\\"),
+                _ if ch.is_control() => text.extend(ch.escape_default()),
+                _ => text.push(ch),
+            }
+        }
+        for byte in chunk.invalid() {
+            // Writing to a string does not fail.
+            let _ = write!(text, "\\x{byte:02x}");
+        }
+    }
+    text
+}
+
+/// Quotes an argument for a shell. Returns `None` if it has control characters or invalid UTF-8.
+pub fn shell_quote(bytes: &[u8]) -> Option<String> {
+    let text = std::str::from_utf8(bytes).ok()?;
+    if text.chars().any(char::is_control) {
+        return None;
+    }
+    let is_shell_safe = |ch: char| ch.is_ascii_alphanumeric() || "-_./:,=@%+".contains(ch);
+    if !text.is_empty() && text.chars().all(is_shell_safe) {
+        Some(text.to_string())
+    } else {
+        Some(format!("'{}'", text.replace('\'', r"'\''")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::process::Command;
+
+    /// The shell must return each argument unchanged, without expanding or executing it.
+    #[test]
+    fn quoting_round_trips_through_a_shell() {
+        for arg in [
+            "a",
+            "",
+            "$(id)",
+            "it's `id`",
+            "a b\"\\!",
+            "ü;&|*?~#",
+            "-dash",
+        ] {
+            let line = format!("printf %s {}", shell_quote(arg.as_bytes()).unwrap());
+            let output = Command::new("sh").args(["-c", &line]).output().unwrap();
+            let printed = String::from_utf8(output.stdout).unwrap();
+            assert_eq!(printed, arg, "{line}");
+        }
+        for arg in [&b"a\nb"[..], b"\x1b[2J", b"\xff", "\u{9b}2J".as_bytes()] {
+            assert_eq!(shell_quote(arg), None);
+        }
+    }
+
+    #[test]
+    fn bytes_are_shown_on_one_line() {
+        assert_eq!(escape_bytes(b"a\tb\\\n\xffz\x1b"), r"a\tb\\\n\xffz\u{1b}");
+        assert_eq!(escape_bytes("\"Zürich\"".as_bytes()), "\"Zürich\"");
+    }
+
+    #[test]
+    fn base64_round_trips_binary_data() {
+        assert_eq!(bytes(OsStr::new("/wA="), true).unwrap(), [255, 0]);
+        assert!(bytes(OsStr::new("/w"), true).is_err());
+        assert_eq!(base64_if_binary(&[255, 0]).as_deref(), Some("/wA="));
+        assert_eq!(decode_json_bytes("?", Some("/wA=")).unwrap(), [255, 0]);
+    }
+}

@@ -1,0 +1,223 @@
+//! `access`: manages users and roles.
+
+pub mod init;
+
+use crate::base::encoding::escape_bytes;
+use crate::base::hints;
+use crate::base::output::{Failure, Output, print_stderr, warn};
+use crate::client::ClientFlags;
+use crate::client::credentials::{ACCESS_PATH, is_file_name, password_from};
+use crate::client::endpoints::{Endpoints, parse_json};
+use clap::Args;
+use hyper::body::Bytes;
+use hyper::http::Method;
+use raftwerk_kv::Keys;
+use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
+use raftwerk_wire::problem::ErrorKind;
+use serde_json::json;
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::time::Duration;
+
+pub const HELP: &str = "\
+Without a subcommand, lists users and roles. A password of `-` is read from standard input.
+
+Examples:
+  raftwerk access init root.password
+  export RAFTWERK_USER=root RAFTWERK_PASSWORD_FILE=root.password
+  raftwerk access add-role shop
+  raftwerk access permit shop readwrite shop/ --prefix
+  raftwerk access add-user ada -
+  raftwerk access grant ada shop";
+
+/// Extra time for the `enable` request. While a range is unavailable, a node with the default timing
+/// delays its response for this long.
+const ENABLE_WAIT: Duration = Duration::from_secs(11);
+
+/// The subcommands of `access`.
+#[derive(Debug, clap::Subcommand)]
+pub enum AccessCommand {
+    /// Create the user `root` and enable authentication. Does nothing if it is already enabled.
+    Init {
+        /// File whose first line is the password for `root`.
+        file: PathBuf,
+    },
+    #[command(flatten)]
+    Change(AccessChange),
+}
+
+/// Flags of `access`.
+#[derive(Debug, Args)]
+#[command(mut_args = |flag: clap::Arg| flag.global(true))]
+pub struct AccessFlags {
+    #[command(subcommand)]
+    pub command: Option<AccessCommand>,
+    #[command(flatten)]
+    pub client_flags: ClientFlags,
+}
+
+/// `access [CHANGE]`.
+pub async fn access(
+    endpoints: &Endpoints,
+    change: Option<&AccessChange>,
+) -> Result<Output, Failure> {
+    let Some(change) = change else {
+        return list(endpoints).await;
+    };
+    if let AccessChange::Permit {
+        key,
+        prefix: true,
+        all: false,
+        ..
+    } = change
+        && key.is_empty()
+    {
+        let message = "an empty KEY matches every key; add --all to permit all keys";
+        return Err(Failure::new("usage", message));
+    }
+    let endpoints = match change {
+        AccessChange::Enable { .. } => &endpoints.with_extra_time(ENABLE_WAIT),
+        _ => endpoints,
+    };
+    let note = note(change);
+    let lacks_password = matches!(change, AccessChange::AddUser { password: None, .. });
+    let mut change = json!(change);
+    // The password `-` is read from standard input.
+    if change["password"] == "-" {
+        change["password"] = read_password()?.into();
+    } else if change["password"].as_str().is_some_and(is_file_name) {
+        warn(
+            "the password is the name of a file, and that name itself is used, not the file's \
+             content. To use the content, run `raftwerk access set-password NAME - < FILE`",
+        );
+    }
+    let result = endpoints
+        .request(Method::POST, ACCESS_PATH, change.to_string().into())
+        .await;
+    result.map_err(|mut failure| {
+        // Name the user and the role, in case the arguments were swapped.
+        if failure.server_error == Some(ErrorKind::NotPossible) {
+            let describe = |kind| Some(format!("{kind} {}", change.get(kind)?));
+            let names: Vec<String> = ["user", "role"].into_iter().filter_map(describe).collect();
+            if !names.is_empty() {
+                failure.detail += &format!(" ({})", names.join(", "));
+            }
+        }
+        let login = endpoints.credentials.as_ref();
+        if lacks_password
+            && failure.server_error == Some(ErrorKind::Unauthenticated)
+            && login.is_some_and(|login| login.file.is_some())
+        {
+            failure.detail += "\n--password-file has the password of --user. To give the new user \
+                               one, run `raftwerk access add-user NAME - < FILE`";
+        }
+        failure
+    })?;
+    Ok(Output {
+        note,
+        ..Output::line(json!({}), "done".to_string())
+    })
+}
+
+/// Points out a change that probably does less than intended.
+fn note(change: &AccessChange) -> Option<String> {
+    let note = match change {
+        AccessChange::AddUser { password: None, .. } => {
+            "this user has no password, and can log in only with a client certificate. To set one, \
+             run `raftwerk access set-password NAME -`"
+        }
+        AccessChange::Permit { key, .. } if hints::is_pattern(key.as_bytes()) => {
+            "the key is taken literally, because there are no wildcards. To permit all keys that \
+             start with a text, pass only that text, and --prefix"
+        }
+        AccessChange::Permit {
+            key, prefix: false, ..
+        } if key.ends_with('/') => {
+            "this permits only one key. To permit all keys that start with it, add --prefix"
+        }
+        _ => return None,
+    };
+    Some(note.to_string())
+}
+
+fn read_password() -> Result<String, Failure> {
+    if std::io::stdin().is_terminal() {
+        print_stderr("Enter the password (input is visible; pipe it in to avoid this).");
+    }
+    let password = password_from(std::io::stdin().lock())?;
+    if password.trim() != password {
+        warn("the password starts or ends with whitespace, which is kept as part of it");
+    }
+    Ok(password)
+}
+
+async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
+    let list: AccessList = parse_json(
+        &endpoints
+            .request(Method::GET, ACCESS_PATH, Bytes::new())
+            .await?
+            .1,
+    )?;
+    let text = render(&list, std::io::stdout().is_terminal());
+    Ok(Output::line(json!(list), text))
+}
+
+/// Scripts depend on the piped wording, so only a terminal gets the clearer one.
+fn render(list: &AccessList, is_terminal: bool) -> String {
+    let text = |name: &str| escape_bytes(name.as_bytes());
+    let state = if list.enabled { "enabled" } else { "disabled" };
+    let subject = if is_terminal {
+        "authentication is"
+    } else {
+        "users are"
+    };
+    let mut lines = vec![format!("{subject} {state}")];
+    for (name, roles) in &list.users {
+        lines.push(format!("user {}: {}", text(name), text(&roles.join(", "))));
+    }
+    for (name, permissions) in &list.roles {
+        lines.push(format!("role {}", text(name)));
+        for KeyPermission { right, key, end } in permissions {
+            // As in etcd, an empty end means a single key, and a NUL byte means no upper bound.
+            let is_prefix = matches!(
+                Keys::prefix(key.as_bytes()),
+                Keys::Between(_, prefix_end) if prefix_end[..] == *end.as_bytes()
+            );
+            let keys = match end.as_str() {
+                "" if is_terminal => format!("only the key {}", text(key)),
+                "\0" if is_terminal && matches!(key.as_str(), "" | "\0") => "all keys".to_string(),
+                _ if is_terminal && is_prefix => format!("all keys with the prefix {}", text(key)),
+                "" => text(key),
+                "\0" => format!("from {}", text(key)),
+                end => format!("from {} below {}", text(key), text(end)),
+            };
+            lines.push(format!("  {} {keys}", right.name()));
+        }
+    }
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn terminal_tells_a_key_from_a_prefix() {
+        let permissions = [("pub/", ""), ("shop/", "shop0"), ("a", "c"), ("\0", "\0")];
+        let permissions = permissions.map(|(key, end)| KeyPermission {
+            right: raftwerk_wire::access::PermissionType::Read,
+            key: key.into(),
+            end: end.into(),
+        });
+        let list = AccessList {
+            enabled: false,
+            users: [].into(),
+            roles: [("r".to_string(), permissions.into())].into(),
+        };
+        assert_eq!(
+            render(&list, /* is_terminal */ true),
+            "authentication is disabled\nrole r\n  read only the key pub/\n  read all keys with the \
+             prefix shop/\n  read from a below c\n  read all keys"
+        );
+    }
+}

@@ -1,0 +1,110 @@
+//! `compact` and `alarm`: recovery from a full store.
+
+use crate::base::output::{CommandKind, Failure, Output};
+use crate::client::ClientFlags;
+use crate::client::endpoints::{Endpoints, parse_json};
+use crate::client::older_versions::request_from_upgraded;
+use bytes::Bytes;
+use clap::Subcommand;
+use hyper::http::Method;
+use raftwerk_wire::client::health::{AlarmList, Compaction};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use std::process::ExitCode;
+
+pub const HELP: &str = "\
+Example: recover from a NOSPACE alarm.
+  raftwerk alarm list
+  raftwerk del cache/ --prefix
+  raftwerk compact
+  raftwerk alarm disarm
+
+After a compaction, earlier revisions can no longer be read or watched.";
+
+/// Subcommands of `alarm`.
+#[derive(Debug, Subcommand)]
+pub enum AlarmCommand {
+    /// List active alarms with the ID of the node that raised each one.
+    List(ClientFlags),
+    /// Disarm alarms of one type and print them. NOSPACE is raised again if its cause remains.
+    Disarm {
+        /// Alarm type. Disarm CORRUPT only after replacing the corrupt node.
+        #[arg(default_value = "NOSPACE", value_parser = ["NOSPACE", "CORRUPT"], ignore_case = true)]
+        alarm: String,
+        #[command(flatten)]
+        client_flags: ClientFlags,
+    },
+}
+
+/// `alarm list` and `alarm disarm`.
+pub fn alarm(command: AlarmCommand) -> ExitCode {
+    match command {
+        AlarmCommand::List(client_flags) => {
+            crate::client::run_client(&client_flags, CommandKind::Query, async |endpoints| {
+                Ok(format_alarms(
+                    &request(endpoints, Method::GET, "/v1/alarms").await?,
+                ))
+            })
+        }
+        AlarmCommand::Disarm {
+            alarm,
+            client_flags,
+        } => crate::client::run_client(&client_flags, CommandKind::Write, async |endpoints| {
+            disarm(endpoints, &alarm.to_uppercase()).await
+        }),
+    }
+}
+
+async fn disarm(endpoints: &Endpoints, alarm: &str) -> Result<Output, Failure> {
+    // The response lists all alarms that were active before the request.
+    let before: AlarmList = request(
+        endpoints,
+        Method::DELETE,
+        &format!("/v1/alarms?alarm={alarm}"),
+    )
+    .await?;
+    let (disarmed, remaining) = before
+        .alarms
+        .into_iter()
+        .partition(|entry| entry.alarm == alarm);
+    let mut output = format_alarms(&AlarmList { alarms: disarmed });
+    if let Some(other) = remaining.first() {
+        output.note = Some(format!(
+            "{} is still active; see `raftwerk status`",
+            other.alarm
+        ));
+    }
+    output.json["remaining"] = json!(remaining);
+    Ok(output)
+}
+
+fn format_alarms(list: &AlarmList) -> Output {
+    let lines = list
+        .alarms
+        .iter()
+        .map(|entry| format!("{}\t{}\n", entry.node, entry.alarm));
+    Output {
+        json: json!(list),
+        plain: String::from_iter(lines).into_bytes(),
+        note: list.alarms.is_empty().then(|| "no active alarms".into()),
+    }
+}
+
+async fn request<T: DeserializeOwned>(
+    endpoints: &Endpoints,
+    method: Method,
+    path: &str,
+) -> Result<T, Failure> {
+    parse_json(&request_from_upgraded(&endpoints.idempotent(), method, path, Bytes::new()).await?)
+}
+
+/// `compact [REVISION]`.
+pub async fn compact(endpoints: &Endpoints, revision: Option<u64>) -> Result<Output, Failure> {
+    let mut path = "/v1/compact".to_string();
+    path.extend(revision.map(|revision| format!("?revision={revision}")));
+    let compaction: Compaction = request(endpoints, Method::POST, &path).await?;
+    Ok(Output::line(
+        json!(compaction),
+        format!("compacted to revision {}", compaction.compacted),
+    ))
+}

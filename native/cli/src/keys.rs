@@ -1,0 +1,6 @@
+//! Commands that read and write keys.
+
+pub mod files;
+pub mod kv;
+pub mod txn;
+pub mod watch;

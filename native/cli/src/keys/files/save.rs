@@ -1,0 +1,58 @@
+//! Writes an export to a file, which is either complete or untouched.
+
+use super::display;
+use crate::base::output::Failure;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+/// Creates or replaces a file.
+pub fn replace(path: &Path, text: &str) -> Result<(), Failure> {
+    write_and_rename(path, text).map_err(|err| failure(path, &err))
+}
+
+/// Creates a file that must not exist.
+pub fn create(path: &Path, text: &str) -> Result<(), Failure> {
+    let result = write_new(path, text).and_then(|()| sync_directory(path));
+    result.map_err(|err| failure(path, &err))
+}
+
+fn failure(path: &Path, err: &io::Error) -> Failure {
+    Failure::new("output", format!("cannot write {}: {err}", display(path)))
+}
+
+fn write_and_rename(path: &Path, text: &str) -> io::Result<()> {
+    let existing = fs::metadata(path).ok();
+    // Renaming must not replace a device, a pipe or a symbolic link.
+    let path = match &existing {
+        Some(metadata) if !metadata.is_file() => return fs::write(path, text),
+        Some(_) => fs::canonicalize(path)?,
+        None => path.to_path_buf(),
+    };
+    let partial = path.with_added_extension(format!("{}.partial", std::process::id()));
+    write_new(&partial, text)?;
+    existing
+        .map_or(Ok(()), |old| {
+            fs::set_permissions(&partial, old.permissions())
+        })
+        .and_then(|()| fs::rename(&partial, &path))
+        .inspect_err(|_| drop(fs::remove_file(&partial)))?;
+    sync_directory(&path)
+}
+
+fn write_new(path: &Path, text: &str) -> io::Result<()> {
+    // The values may be secrets.
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    file.write_all(text.as_bytes())
+        .and_then(|()| file.sync_all())
+        .inspect_err(|_| drop(fs::remove_file(path)))
+}
+
+fn sync_directory(file: &Path) -> io::Result<()> {
+    File::open(file.with_file_name("."))?.sync_all()
+}

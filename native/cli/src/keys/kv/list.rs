@@ -1,0 +1,166 @@
+//! `list`: keys in order.
+
+use super::age;
+use super::pages::{Pages, continuation};
+use crate::base::encoding::{bytes, decode_json_bytes, escape_bytes, shell_quote};
+use crate::base::hints;
+use crate::base::output::{Failure, Output, emit};
+use crate::client::endpoints::{Endpoints, percent_encode};
+use crate::client::{ClientFlags, older_versions, read_mode};
+use clap::{ArgGroup, Args};
+use raftwerk_wire::client::{Item, ListPage, ReadMode};
+use serde_json::json;
+use std::ffi::OsString;
+use std::io::IsTerminal;
+
+const DEFAULT_LIMIT: u64 = 100;
+
+/// On a terminal, values are truncated to this many characters.
+const MAX_TERMINAL_CHARS: usize = 200;
+
+/// Flags of `list`.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("bytes").args(["prefix", "after"]).multiple(true))]
+pub struct ListFlags {
+    /// List only keys with this prefix.
+    #[arg(default_value = "")]
+    prefix: OsString,
+    /// Maximum number of keys to print [default: 100].
+    #[arg(long, value_name = "N")]
+    limit: Option<u64>,
+    /// Print all keys. Each range is read at one revision.
+    #[arg(long, conflicts_with = "limit")]
+    all: bool,
+    /// Fetch the next page, using the cursor printed after the previous page.
+    #[arg(long, value_name = "CURSOR", conflicts_with = "after")]
+    next: Option<String>,
+    /// Start after this key.
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
+    after: Option<OsString>,
+    /// Read at this past revision.
+    #[arg(long, value_name = "N")]
+    revision: Option<u64>,
+    /// Print keys without values.
+    #[arg(long)]
+    keys: bool,
+    /// Read consistency; see `raftwerk help get`.
+    #[arg(long, value_name = "MODE", default_value = "leader", value_parser = read_mode)]
+    read: ReadMode,
+    /// Decode PREFIX and --after as base64.
+    #[arg(long, requires = "bytes")]
+    base64: bool,
+    #[command(flatten)]
+    pub client_flags: ClientFlags,
+}
+
+/// `list PREFIX`.
+pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> {
+    let prefix = bytes(&flags.prefix, flags.base64)?;
+    let path = format!(
+        "/v1/kv?prefix={}&read={}",
+        percent_encode(&prefix),
+        flags.read.name()
+    );
+    let position = match (&flags.next, &flags.after) {
+        (Some(next), _) => format!("&next={}", percent_encode(next.as_bytes())),
+        (_, Some(after)) => format!("&after={}", percent_encode(&bytes(after, flags.base64)?)),
+        _ => String::new(),
+    };
+    let mut pages = Pages::new(endpoints, path, position, flags.revision, flags.keys);
+    let mut remaining = flags
+        .limit
+        .unwrap_or(if flags.all { u64::MAX } else { DEFAULT_LIMIT });
+    let (mut page, response) = pages.next(remaining).await?;
+    let mut notes = Vec::from_iter(age(&response, flags.read));
+    notes.extend(hints::wildcard(&prefix).filter(|_| page.items.is_empty()));
+    // Text is printed page by page, so only JSON has to fit in memory.
+    let mut items = Vec::new();
+    while page.more && remaining > page.items.len() as u64 {
+        remaining -= page.items.len() as u64;
+        if flags.client_flags.json {
+            items.append(&mut page.items);
+        } else if !emit(&format_page(&page, flags)?, flags.client_flags.json)? {
+            return Ok(Output::default());
+        }
+        (page, _) = pages.next(remaining).await?;
+    }
+    page.items.splice(..0, items);
+    if page.more && flags.limit.is_none() {
+        notes.push(format!(
+            "only {DEFAULT_LIMIT} keys are shown; use --all or --limit N to see the rest"
+        ));
+    }
+    notes.extend(more(&page));
+    Ok(Output {
+        note: (!notes.is_empty()).then(|| notes.join("\n")),
+        ..format_page(&page, flags)?
+    })
+}
+
+fn format_page(page: &ListPage, flags: &ListFlags) -> Result<Output, Failure> {
+    let max_chars = if std::io::stdout().is_terminal() {
+        MAX_TERMINAL_CHARS
+    } else {
+        usize::MAX
+    };
+    let mut plain = String::new();
+    for item in &page.items {
+        plain.push_str(&escape_bytes(&key(item)?));
+        if !flags.keys {
+            let value = decode_json_bytes(&item.value, item.value_base64.as_deref())?;
+            plain.push('\t');
+            plain.push_str(&truncate(escape_bytes(&value), max_chars, value.len()));
+        }
+        plain.push('\n');
+    }
+    let mut json = json!(page);
+    if flags.keys
+        && let Some(items) = json["items"].as_array_mut()
+    {
+        for item in items.iter_mut().filter_map(|item| item.as_object_mut()) {
+            item.retain(|field, _| !matches!(field.as_str(), "value" | "value_base64"));
+        }
+    }
+    Ok(Output {
+        json,
+        plain: plain.into_bytes(),
+        note: None,
+    })
+}
+
+/// The hint for fetching the next page, quoted for a shell.
+fn more(page: &ListPage) -> Option<String> {
+    let (flag, word) = continuation(page)?;
+    Some(match shell_quote(word.as_bytes()) {
+        Some(word) => format!("more follow: {flag} {word}"),
+        None => "more follow, after a key with control characters".to_string(),
+    })
+}
+
+/// Decodes an item's key.
+///
+/// # Errors
+/// An older node returned the key with lossy UTF-8 conversion.
+pub(super) fn key(item: &Item) -> Result<Vec<u8>, Failure> {
+    older_versions::check_key(item)?;
+    decode_json_bytes(&item.key, item.key_base64.as_deref())
+}
+
+/// Truncates a value to `max_chars` characters and appends its full size in `bytes`.
+fn truncate(text: String, max_chars: usize, bytes: usize) -> String {
+    match text.char_indices().nth(max_chars) {
+        Some((end, _)) => format!("{}... ({bytes} bytes)", &text[..end]),
+        None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_truncated_at_a_char_boundary() {
+        assert_eq!(truncate("äöü".to_string(), 3, 6), "äöü");
+        assert_eq!(truncate("äöü".to_string(), 2, 6), "äö... (6 bytes)");
+    }
+}

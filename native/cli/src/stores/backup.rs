@@ -1,0 +1,193 @@
+//! `backup`: saves a point-in-time copy of a running cluster's keys, leases and users.
+
+use crate::base::encoding::bytes;
+use crate::base::output::{Failure, Output};
+use crate::base::progress::Progress;
+use crate::client::ClientFlags;
+use crate::client::backup_file::omission_warning;
+use crate::client::endpoints::{Endpoints, percent_encode};
+use clap::Args;
+use hyper::http::{HeaderValue, header};
+use raftwerk_disk::backup::{BackupHeader, MEDIA_TYPE, PartialBackup, SaveError};
+use raftwerk_net::client::stream::ResponseStream;
+use raftwerk_wire::client::HEADER_OMITTED;
+use raftwerk_wire::metrics::pluralize;
+use serde_json::json;
+use std::ffi::OsString;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+/// Flags of `raftwerk backup`.
+#[derive(Debug, Args)]
+pub struct BackupFlags {
+    /// Output file, or `-` for standard output.
+    file: PathBuf,
+    /// Back up only keys with this prefix and their leases. Users are omitted.
+    #[arg(
+        long,
+        value_name = "PREFIX",
+        default_value = "",
+        allow_hyphen_values = true
+    )]
+    prefix: OsString,
+    /// Decode PREFIX as base64.
+    #[arg(long, requires = "prefix")]
+    base64: bool,
+    /// Overwrite the file if it exists.
+    #[arg(long)]
+    force: bool,
+    /// Read consistency. `follower` and `quorum` include every acknowledged write; `stale` may be
+    /// out of date but works without a leader.
+    #[arg(long, value_name = "MODE", default_value = "follower", value_parser = ["follower", "quorum", "stale"])]
+    read: String,
+    /// With `--read stale`, include log entries that are not known to be committed. Use this after
+    /// permanent quorum loss, because those writes may have been acknowledged.
+    #[arg(long)]
+    uncommitted: bool,
+    #[command(flatten)]
+    pub client_flags: ClientFlags,
+}
+
+/// Streams a backup to a file or to standard output, and summarizes what it contains.
+pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
+    let endpoints = accepting_newest_format(endpoints);
+    let mut path = format!(
+        "/v1/backup?read={}&prefix={}",
+        flags.read,
+        percent_encode(&bytes(&flags.prefix, flags.base64)?)
+    );
+    // Send this only when set, because older nodes reject the parameter.
+    if flags.uncommitted {
+        path += "&uncommitted=true";
+    }
+    if flags.file == Path::new("-") {
+        if flags.client_flags.json || flags.force {
+            let message = "--json and --force cannot be used when writing the backup to standard \
+                       output; omit them or specify a file";
+            return Err(Failure::new("usage", message));
+        }
+        let mut response = endpoints.open(&path).await?;
+        let written_bytes = download(&mut response, &mut std::io::stdout().lock()).await?;
+        let warning = warning(omitted(&response, flags));
+        let warning = warning.map_or(String::new(), |warning| format!("\n{warning}"));
+        return Ok(Output {
+            json: json!({ "bytes": written_bytes }),
+            plain: Vec::new(),
+            note: Some(format!("{written_bytes} bytes{warning}")),
+        });
+    }
+    let (header, bytes, response) = save(&endpoints, &path, &flags.file, flags.force).await?;
+    let file_name = flags.file.display();
+    let keys = header.total_keys();
+    let revision = header.revision;
+    let scope = match header.ranges.len() {
+        0 => format!("of revision {revision}"),
+        ranges => format!("in main and {}", pluralize(ranges, "range")),
+    };
+    let omitted = omitted(&response, flags);
+    let log = match (header.last_term, header.last_index) {
+        (Some(term), Some(index)) if flags.uncommitted => {
+            format!("; the log ends in term {term} at index {index}")
+        }
+        _ => String::new(),
+    };
+    let output = Output::line(
+        json!({ "file": flags.file, "bytes": bytes, "keys": keys, "revision": revision,
+            "cluster": header.cluster, "node": header.node, "omitted_entries": omitted,
+            "last_term": header.last_term, "last_index": header.last_index, "ranges": header.ranges }),
+        format!(
+            "{file_name}: {} {scope}, {bytes} bytes{log}",
+            pluralize(keys, "key")
+        ),
+    );
+    Ok(Output {
+        note: warning(omitted),
+        ..output
+    })
+}
+
+/// Returns endpoints that request the newest backup format.
+pub fn accepting_newest_format(endpoints: &Endpoints) -> Endpoints {
+    let mut endpoints = endpoints.clone();
+    let format = HeaderValue::from_static(MEDIA_TYPE);
+    endpoints.request_headers.insert(header::ACCEPT, format);
+    endpoints
+}
+
+/// Downloads the backup at the API `path` to a file. Returns its header, its size and the response.
+pub async fn save(
+    endpoints: &Endpoints,
+    path: &str,
+    file: &Path,
+    force: bool,
+) -> Result<(BackupHeader, u64, ResponseStream), Failure> {
+    let partial = create_partial_file(file, force)?;
+    let mut response = endpoints.open(path).await?;
+    let bytes = download(&mut response, &mut &partial.file).await?;
+    let saved = partial.finish(force).map_err(|err| Failure {
+        // After `NotSynced`, the file is complete and in place, but a crash may still lose it.
+        outcome_unknown: matches!(err, SaveError::NotSynced(_)),
+        ..Failure::new("backup", err.to_string())
+    });
+    Ok((saved?.header, bytes, response))
+}
+
+/// The number of log entries on the node that the backup omits, or `None` if an older node does not
+/// report it.
+fn omitted(response: &ResponseStream, flags: &BackupFlags) -> Option<u64> {
+    let header = response.headers.get(HEADER_OMITTED);
+    let counted = header.and_then(|value| value.to_str().ok()?.parse().ok());
+    // A linearizable backup omits nothing, whatever the node's version.
+    counted.or((flags.read != "stale").then_some(0))
+}
+
+/// The warning for a backup that omits, or may omit, entries at the end of the log.
+fn warning(omitted: Option<u64>) -> Option<String> {
+    let Some(omitted) = omitted else {
+        let message = "warning: this backup may omit acknowledged writes in the node's log. The \
+                   node's version does not report them; upgrade it to find out";
+        return Some(message.to_string());
+    };
+    omission_warning(omitted).map(|omission| {
+        format!("{omission}. If quorum is permanently lost, take another backup with --uncommitted")
+    })
+}
+
+/// Copies the response body to `writer` and returns its size.
+async fn download(response: &mut ResponseStream, writer: &mut impl Write) -> Result<u64, Failure> {
+    let mut progress = Progress::new("backup", "bytes", response.length.unwrap_or_default());
+    let mut written_bytes = 0;
+    let failed =
+        |message: String| Failure::new("backup", format!("{message}. No new backup was made"));
+    while let Some(chunk) = response
+        .next()
+        .await
+        .map_err(|err| failed(err.to_string()))?
+    {
+        let written = writer.write_all(&chunk);
+        written.map_err(|err| failed(format!("cannot write the backup: {err}")))?;
+        written_bytes += chunk.len() as u64;
+        progress.update(written_bytes);
+    }
+    let flushed = writer.flush();
+    flushed.map_err(|err| failed(format!("cannot write the backup: {err}")))?;
+    Ok(written_bytes)
+}
+
+/// Creates the temporary file for a backup, unless `target` must not be overwritten.
+pub fn create_partial_file(target: &Path, force: bool) -> Result<PartialBackup, Failure> {
+    let file_name = target.display();
+    if target.exists() && !target.is_file() {
+        let message = format!(
+            "{file_name} exists and is not a file; choose another name, or use - for standard \
+                     output"
+        );
+        return Err(Failure::new("file", message));
+    }
+    if !force && target.exists() {
+        let message =
+            format!("{file_name} exists; choose another name, or replace it with --force");
+        return Err(Failure::new("exists", message));
+    }
+    PartialBackup::create(target).map_err(|err| Failure::new("file", err.to_string()))
+}
