@@ -9,8 +9,8 @@ mod python;
 mod rust;
 mod system;
 
+use parking_lot::Mutex;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -198,7 +198,7 @@ pub fn require(workspace: &Workspace, needs: &[Need]) -> Result<()> {
     static INSTALLING: Mutex<()> = Mutex::new(());
     let mut unavailable = Vec::new();
     for need in needs.iter().filter(|need| !need.is_installed(workspace)) {
-        let _guard = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = INSTALLING.lock();
         if let Err(error) = need.provide(workspace) {
             unavailable.push(format!("needs {}: {error:#}", need.name()));
             // Installing the remaining tools would not help on this system.

@@ -13,6 +13,7 @@ use crate::limits::{
 };
 use crate::node::NodeInput;
 use crate::progress::Progress;
+use parking_lot::Mutex;
 use raftwerk_core::{Body, Entry, Lane, Message, Streamed};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::SnapshotEvent;
@@ -24,8 +25,8 @@ use raftwerk_wire::frame::Frame;
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 use reply::{StatusReply, ViewReply};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot};
 
 /// Input from peers, the disk and the node itself, which is handled before client requests.
@@ -226,7 +227,7 @@ impl Inbox {
     /// The queue is full. The message is dropped, as a network might drop it.
     pub fn push_message(&self, frame: Box<Frame>) -> Result<(), Full> {
         let bytes = message_bytes(&frame.message);
-        let mut queues = self.lock();
+        let mut queues = self.queues.lock();
         let full =
             queues.messages >= INBOX_MESSAGES || queues.message_bytes + bytes > INBOX_MESSAGE_BYTES;
         if full || queues.closed {
@@ -246,7 +247,7 @@ impl Inbox {
     /// sees the reply channel close. Disk and connection events need no limit here, because the
     /// writes in flight and the number of peers bound them.
     pub fn push_event(&self, event: PriorityEvent) {
-        let mut queues = self.lock();
+        let mut queues = self.queues.lock();
         let is_query = event.is_query();
         if queues.closed || (is_query && queues.queries >= INBOX_QUERIES) {
             return;
@@ -299,7 +300,7 @@ impl Inbox {
     /// `waiting`. Fails only if the inbox is closed.
     fn enqueue_if_fits(&self, waiting: &mut Option<Submission>) -> Result<(), Full> {
         let bytes = waiting.as_ref().map_or(0, Submission::bytes);
-        let mut queues = self.lock();
+        let mut queues = self.queues.lock();
         if queues.closed {
             return Err(Full);
         }
@@ -331,7 +332,7 @@ impl Inbox {
 
     /// Dequeues all priority events and a limited number of requests.
     pub fn take(&self) -> InboxBatch {
-        let mut queues = self.lock();
+        let mut queues = self.queues.lock();
         queues.messages = 0;
         queues.message_bytes = 0;
         queues.queries = 0;
@@ -348,7 +349,7 @@ impl Inbox {
 
     /// Drops queued input, and rejects all further input.
     pub fn close(&self) {
-        let mut queues = self.lock();
+        let mut queues = self.queues.lock();
         *queues = Queues {
             closed: true,
             ..Queues::default()
@@ -359,11 +360,7 @@ impl Inbox {
     /// Whether the loop has ended.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.lock().closed
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queues> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock().closed
     }
 }
 
@@ -439,7 +436,7 @@ mod tests {
             left -= inbox.take().requests.len();
         }
         // The drained inbox has its whole byte limit available again.
-        assert_eq!(inbox.lock().request_bytes, 0);
+        assert_eq!(inbox.queues.lock().request_bytes, 0);
         assert_eq!(inbox.request(submission(8 << 20)), Ok(()));
         inbox.close();
         assert_eq!(inbox.request(submission(0)), Err(Full));

@@ -12,12 +12,13 @@ use crate::clock;
 use crate::history::EventHistory;
 use crate::limits::{OBSERVE_BATCH, OBSERVE_LINGER, OBSERVE_RETAINED_ITEMS, OBSERVE_SUBSCRIBERS};
 use crate::metrics::Metrics;
+use parking_lot::Mutex;
 use raftwerk_core::Time;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::Window;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 /// What a replica reports to the web UI: a live stream of numbered items (the observe stream), and
@@ -132,7 +133,7 @@ impl Observer {
         if last_unsubscribe > 0 && !is_lingering {
             // No subscriber has reconnected, so free the items.
             self.last_unsubscribe.store(0, SeqCst);
-            self.ring().items = VecDeque::new();
+            self.ring.lock().items = VecDeque::new();
         }
         last_unsubscribe > 0 && is_lingering
     }
@@ -149,7 +150,7 @@ impl Observer {
     }
 
     fn append(&self, kind: impl FnOnce(u64) -> ReportKind) -> Arc<Report> {
-        let mut ring = self.ring();
+        let mut ring = self.ring.lock();
         ring.newest += 1;
         let number = ring.newest;
         let item = Arc::new(self.report(number, kind(number)));
@@ -167,20 +168,20 @@ impl Observer {
 
     fn add_to_history(&self, report: &Report) {
         if self.records_history {
-            self.lock_history().report(report.clock, report);
+            self.history.lock().report(report.clock, report);
         }
     }
 
     /// Whether the next node state is due for the event history.
     #[must_use]
     pub fn wants_state(&self, now: Time) -> bool {
-        self.records_history && self.lock_history().wants_state(now.0)
+        self.records_history && self.history.lock().wants_state(now.0)
     }
 
     /// The unordered items of the event history, each with its age in microseconds.
     #[must_use]
     pub fn history(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<SupervisorEvent>)> {
-        self.lock_history().select(now, window)
+        self.history.lock().select(now, window)
     }
 
     /// Adds an item to the stream and wakes the subscribers, if there are any. This is for callers
@@ -194,7 +195,7 @@ impl Observer {
 
     /// Wakes the subscribers if items were added since the last call.
     pub fn announce(&self) {
-        let newest = self.ring().newest;
+        let newest = self.ring.lock().newest;
         self.head
             .send_if_modified(|head| std::mem::replace(head, newest) != newest);
     }
@@ -227,13 +228,13 @@ impl Observer {
     /// Number of the newest item.
     #[must_use]
     pub fn newest(&self) -> u64 {
-        self.ring().newest
+        self.ring.lock().newest
     }
 
     /// The items that follow the one with the number `last_seen`, at most [`OBSERVE_BATCH`].
     #[must_use]
     pub fn after(&self, last_seen: u64) -> ItemsAfter {
-        let ring = self.ring();
+        let ring = self.ring.lock();
         let retained = ring.items.len() as u64;
         let oldest = ring.newest - retained + 1;
         if last_seen >= ring.newest {
@@ -271,14 +272,6 @@ impl Observer {
         };
         // Above the limit, dropping the subscription undoes the increment.
         (count <= OBSERVE_SUBSCRIBERS as u64).then_some(subscription)
-    }
-
-    fn ring(&self) -> MutexGuard<'_, Ring> {
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn lock_history(&self) -> MutexGuard<'_, EventHistory> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

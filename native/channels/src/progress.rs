@@ -5,14 +5,15 @@
 //! makes a decision must read [`Progress`].
 
 use crate::watches::Watches;
+use parking_lot::Mutex;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Raft, WriteSeq};
 use raftwerk_disk::flusher::FileChecker;
 use raftwerk_disk::monitor::FileStatus;
 use raftwerk_disk::wal::DirFiles;
 use raftwerk_kv::Store;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, OnceLock, PoisonError};
 
 /// A replica's published progress.
 #[derive(Debug, Default)]
@@ -77,7 +78,7 @@ impl Progress {
     /// Publishes the state of the node's files.
     pub fn set_files(&self, status: FileStatus) {
         self.has_lost_files.store(status.lost.is_some(), Relaxed);
-        *self.files.lock().unwrap_or_else(PoisonError::into_inner) = status;
+        *self.files.lock() = status;
     }
 
     /// Connects [`Progress::refresh_files`] to the WAL thread.
@@ -96,10 +97,7 @@ impl Progress {
 
     /// The state of the node's files.
     pub fn files(&self) -> FileStatus {
-        self.files
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.files.lock().clone()
     }
 
     /// Describes the missing files that the node cannot rewrite, if any.

@@ -4,10 +4,11 @@
 //! The lock is never held while events are read or a store is freed.
 
 use crate::limits::{WATCH_READ_STEPS, WATCH_UPDATE_BYTES};
+use parking_lot::{Mutex, MutexGuard};
 use raftwerk_kv::{Compacted, Keys, Store, Update, Watch};
 use raftwerk_net::time_slice;
 use raftwerk_node::watches::OpenWatches;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use tokio::sync::Notify;
 
@@ -57,7 +58,7 @@ impl Watches {
 
     /// Locks the registry, so that the event loop can lend it to the replica.
     pub fn lock(&self) -> MutexGuard<'_, OpenWatches<Arc<Notify>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -27,9 +27,10 @@ use hyper::http::uri::{Authority, PathAndQuery, Uri};
 use hyper::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use raftwerk_wire::peer_url::PeerUrl;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -203,7 +204,7 @@ impl Client {
 
     fn lock(&self) -> MutexGuard<'_, Idle> {
         // A panic cannot leave the pool in an invalid state.
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 
     fn take_idle(&self, node: &PeerUrl) -> Option<Connection> {

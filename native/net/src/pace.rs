@@ -28,9 +28,10 @@
 //! fails during any of the shortages of memory, connections or request slots.
 
 use crate::limits::{HTTP2_REQUESTS_OF_NODE, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE, STALL_TIMEOUT};
+use parking_lot::Mutex;
 use std::pin::pin;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
@@ -183,12 +184,12 @@ impl Memory {
     /// The latest measurement.
     #[must_use]
     pub fn current() -> Memory {
-        *MEMORY.lock().unwrap_or_else(PoisonError::into_inner)
+        *MEMORY.lock()
     }
 
     /// Makes this the latest measurement.
     pub fn publish(self) {
-        *MEMORY.lock().unwrap_or_else(PoisonError::into_inner) = self;
+        *MEMORY.lock() = self;
         if self.is_short() {
             recheck();
         }

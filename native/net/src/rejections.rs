@@ -3,9 +3,9 @@
 //! Many client libraries hide the text of an error, so the node's log must name the remedy.
 
 use crate::problem::ApiError;
+use parking_lot::Mutex;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tracing::warn;
 
@@ -91,10 +91,7 @@ impl Record {
     /// Counts a rejection. Returns the total if a log line is due.
     fn add(&self, now: Instant) -> Option<u64> {
         let total = self.count.fetch_add(1, Relaxed) + 1;
-        let mut logged_at = self
-            .logged_at
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut logged_at = self.logged_at.lock();
         if logged_at.is_some_and(|at| now < at + LOG_INTERVAL) {
             return None;
         }

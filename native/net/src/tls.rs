@@ -31,12 +31,13 @@ pub(crate) use reasons::describe;
 pub(crate) use rejections::explain;
 pub(crate) use revalidation::CertifiedConnection;
 
+use parking_lot::Mutex;
 use rejections::RejectionLog;
 use revalidation::CertifiedConnections;
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
@@ -152,7 +153,7 @@ impl Tls {
     /// The configurations for new connections.
     #[must_use]
     pub fn current(&self) -> Arc<Configs> {
-        Arc::clone(&self.current.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.current.lock())
     }
 
     /// The seconds until the first certificate file expires, or 0 if one already has.
@@ -180,7 +181,7 @@ impl Tls {
     #[must_use]
     pub fn reload_error(&self) -> Option<String> {
         let error = self.reload_error.lock();
-        error.unwrap_or_else(PoisonError::into_inner).clone()
+        error.clone()
     }
 
     /// Whether the peer port rejects connections without a certificate.
@@ -203,10 +204,7 @@ impl Tls {
 
     /// Logs a rejected or closed connection, with rate limiting.
     pub(crate) fn log_rejection(&self, from: SocketAddr, reason: &str) {
-        let mut rejections = self
-            .rejections
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut rejections = self.rejections.lock();
         let suppressed = match rejections.admit(from.ip(), reason, Instant::now()) {
             None => return,
             Some(0) => String::new(),
@@ -236,7 +234,7 @@ impl Tls {
         }
         let new = Arc::new(Configs::read(&self.sources)?);
         new.check_renewal(&old)?;
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = new;
+        *self.current.lock() = new;
         Ok(true)
     }
 
@@ -270,9 +268,7 @@ async fn reload_periodically(tls: Weak<Tls>) {
         let check = move || {
             let reloaded = tls.reload();
             let error = reloaded.as_ref().err().map(TlsError::to_string);
-            *tls.reload_error
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner) = error;
+            *tls.reload_error.lock() = error;
             tls.close_invalid_connections();
             (reloaded, tls.expiring())
         };

@@ -12,9 +12,10 @@ use crate::keepalive::{max_setup_timeout, peer_timeout, silence_timeout};
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS, PROBE_HOLD};
 use crate::link_history::MEMBERS_CHANGED;
 use crate::transit::TransitReporter;
-use crate::{Peers, introduction, lock};
+use crate::{Peers, introduction};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
+use parking_lot::Mutex;
 use raftwerk_core::Body;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_node::admission::HandshakeError;
@@ -23,7 +24,7 @@ use raftwerk_wire::frame::{self, Chunk, ChunkAck, Frame, Incoming, PeerHello};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
@@ -188,7 +189,7 @@ fn log_rejection(peers: &Peers, node: NodeId, reason: &HandshakeError) {
     } else {
         format!("rejected a connection from node {node}: {reason}")
     };
-    let mut recent = lock(&peers.acceptor.recent_rejections);
+    let mut recent = peers.acceptor.recent_rejections.lock();
     if !recent.contains(&line) {
         warn!(parent: &peers.span, "{line}");
         recent.push_front(line);

@@ -7,12 +7,11 @@
 //! A forgotten node that reconnects is known until that connection closes, so that it can get
 //! responses. It may be about to join, or may have missed its removal and be requesting votes.
 
-use crate::lock;
+use parking_lot::Mutex;
 use raftwerk_node::admission::OtherProcess;
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -57,26 +56,26 @@ impl Contacts {
     /// Whether `node` counts as a member, so that this node stays connected to it and persists its
     /// address. Every node does until the members are known.
     pub fn counts_as_member(&self, node: NodeId) -> bool {
-        lock(&self.0).counts_as_member(node)
+        self.0.lock().counts_as_member(node)
     }
 
     /// Counts only these nodes as members, and closes the connections of all others. Returns
     /// whether the set of members has changed.
     pub fn restrict_to(&self, nodes: BTreeSet<NodeId>) -> bool {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.open.retain(|id, _| nodes.contains(id));
         let previous = state.members.replace(nodes.clone());
         previous != Some(nodes)
     }
 
     pub fn count_all_as_members(&self) {
-        lock(&self.0).members = None;
+        self.0.lock().members = None;
     }
 
     /// Registers a connection that a node has opened, and returns its number. Dropping `close`
     /// closes it.
     pub fn register(&self, node: NodeId, close: oneshot::Sender<()>) -> u64 {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.connection_count += 1;
         let number = state.connection_count;
         state.open.entry(node).or_default().push(Incoming {
@@ -90,7 +89,7 @@ impl Contacts {
 
     /// Records that a connection's handshake was accepted, or that it has carried a ping since.
     pub fn mark_alive(&self, peer_hello: &PeerHello, number: u64) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let connections = state.open.get_mut(&peer_hello.node).into_iter().flatten();
         for connection in connections.filter(|connection| connection.number == number) {
             connection
@@ -102,7 +101,7 @@ impl Contacts {
 
     /// Whether a node has an open connection to this one, and its handshake was accepted.
     pub fn is_connected(&self, node: NodeId) -> bool {
-        let state = lock(&self.0);
+        let state = self.0.lock();
         let mut connections = state.open.get(&node).into_iter().flatten();
         connections.any(|connection| connection.accepted.is_some())
     }
@@ -110,7 +109,7 @@ impl Contacts {
     /// Unregisters a closed connection. Returns whether its node should now be forgotten, because
     /// it does not count as a member and has no other open connection.
     pub fn unregister(&self, node: NodeId, number: u64) -> bool {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         if let Some(connections) = state.open.get_mut(&node) {
             connections.retain(|connection| connection.number != number);
             if connections.is_empty() {
@@ -135,7 +134,9 @@ impl Contacts {
             }
         };
         loop {
-            let other = lock(&self.0)
+            let other = self
+                .0
+                .lock()
                 .open
                 .get(&peer_hello.node)?
                 .iter()

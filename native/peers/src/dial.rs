@@ -19,7 +19,7 @@ use crate::link::{Link, MAX_REASONS};
 use crate::queue::Outgoing;
 use crate::transit::{self, TransitReporter};
 use crate::writer::Writer;
-use crate::{Peers, introduction, lock};
+use crate::{Peers, introduction};
 use futures_util::stream::SplitStream;
 use futures_util::{SinkExt, StreamExt};
 use hyper::http::HeaderMap;
@@ -466,7 +466,7 @@ async fn send_queued(
         link.next_bulk()
     };
     // Since the handshake, the log may have received entries that the peer's version cannot read.
-    let version_check = lock(&peers.levels.known).check(link.id);
+    let version_check = peers.levels.known.lock().check(link.id);
     version_check.map_err(|err| Disconnect::Incompatible(err.to_string()))?;
     // Make the connection's loop call this function again for the rest.
     if has_more {
@@ -574,7 +574,7 @@ mod tests {
         let peers = &harness().peers;
         let (socket, mut remote) = socket_pair(peers).await;
         let link = peers.links.find(NodeId(2)).unwrap();
-        lock(&peers.levels.known).record_peer(link.id, 6);
+        peers.levels.known.lock().record_peer(link.id, 6);
         let message = Vec::from_iter(
             (0..=250u8)
                 .cycle()
@@ -613,10 +613,10 @@ mod tests {
         let link = peers.links.find(NodeId(2)).unwrap();
         let mut writer = Writer::new(socket.split().0, &link, &peers.timing);
         let peer_level = 6;
-        lock(&peers.levels.known).record_peer(link.id, peer_level);
+        peers.levels.known.lock().record_peer(link.id, peer_level);
         assert!(send_queued(peers, &link, &mut writer).await.is_ok());
         // The log receives an entry in a newer format.
-        lock(&peers.levels.known).require(peer_level + 1);
+        peers.levels.known.lock().require(peer_level + 1);
         let result = send_queued(peers, &link, &mut writer).await;
         assert!(result.is_err_and(|disconnect| disconnect.reason().starts_with("upgrade node 2")));
     }

@@ -3,7 +3,7 @@
 //! Within a range's group, member IDs are replica IDs rather than node IDs. A message for a replica
 //! that this node does not host is dropped, as a network might drop it.
 
-use crate::lock;
+use parking_lot::Mutex;
 use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
@@ -16,7 +16,7 @@ use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
 /// The message destinations of all groups on this node.
@@ -75,17 +75,17 @@ pub struct LocalReplica {
 impl Group {
     /// The replica on this node.
     pub fn replica(&self) -> Option<Arc<LocalReplica>> {
-        lock(&self.state).local_replica.clone()
+        self.state.lock().local_replica.clone()
     }
 
     /// Replaces the replica on this node, and returns the previous one.
     pub fn set_replica(&self, replica: Option<Arc<LocalReplica>>) -> Option<Arc<LocalReplica>> {
-        std::mem::replace(&mut lock(&self.state).local_replica, replica)
+        std::mem::replace(&mut self.state.lock().local_replica, replica)
     }
 
     /// Records which node hosts a replica.
     pub fn locate(&self, replica: ReplicaId, node: NodeId) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         // Replica IDs only grow, so a lower one belongs to a replica that was removed from that
         // node.
         let newest = state.replica_id_by_node.entry(node).or_default();
@@ -98,13 +98,14 @@ impl Group {
         for replica in &range.replicas {
             self.locate(replica.id, replica.node);
         }
-        lock(&self.state)
+        self.state
+            .lock()
             .replica_id_by_node
             .retain(|node, replica| !(range.has_retired(*replica) && has_left(*node)));
     }
 
     fn report_peer(&self, node: NodeId, event: impl Fn(ReplicaId) -> PriorityEvent) {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let peer = state.replica_id_by_node.get(&node);
         if let (Some(local), Some(peer)) = (&state.local_replica, peer) {
             local.inbox.push_event(event(*peer));
@@ -168,7 +169,7 @@ impl Groups {
         if group == MAIN {
             return NodeId::of_main_replica(member);
         }
-        let state = lock(&self.get(group).state);
+        let state = self.get(group).state.lock();
         let found = state
             .replica_id_by_node
             .iter()
@@ -264,7 +265,7 @@ mod tests {
             };
             group.locate_all(&range, |node| node.0 < newest - 1);
         }
-        let nodes = Vec::from_iter(lock(&group.state).replica_id_by_node.keys().copied());
+        let nodes = Vec::from_iter(group.state.lock().replica_id_by_node.keys().copied());
         assert_eq!(nodes, [1, 99, 100].map(NodeId));
     }
 }

@@ -230,7 +230,7 @@ mod tests {
         let (unblock, unblocked) = mpsc::channel::<()>();
         let disk = Arc::clone(&harness.peers);
         let disk = std::thread::spawn(move || {
-            let _guard = disk.records.writing_disk_ids.lock().unwrap();
+            let _guard = disk.records.writing_disk_ids.lock();
             blocked_sender.send(()).unwrap();
             let _ = unblocked.recv();
         });

@@ -5,7 +5,7 @@
 
 use crate::level::LEVEL_HEADER;
 use crate::limits::{OTHER_SERVICE_PAUSE, PEER_CONNECT, PROBE_HOLD};
-use crate::{Peers, handshake, lock};
+use crate::{Peers, handshake};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::http::{HeaderMap, HeaderValue};
@@ -132,7 +132,7 @@ pub(crate) fn handle(peers: &Peers, theirs: &Introduction) {
             NodeInput::DataLossReported(theirs.node, theirs.leads),
         );
     } else if theirs.invites(&peers.hello) {
-        lock(&peers.other_addresses).prober = Some(theirs.url.clone());
+        peers.other_addresses.lock().prober = Some(theirs.url.clone());
     }
 }
 

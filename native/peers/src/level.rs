@@ -3,18 +3,19 @@
 //! Each node sends its level in a header when a connection is opened, in the request and in the
 //! response.
 
+use crate::Links;
 use crate::link::Link;
 use crate::records::PeerRecords;
 use crate::tasks::Tasks;
-use crate::{Links, lock};
 use axum::http::{HeaderMap, HeaderValue};
+use parking_lot::Mutex;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Entry, Members, Payload};
 use raftwerk_kv::Store;
 use raftwerk_node::admission::{FIRST_LEVEL, HandshakeError, Levels, MIN_PEER_LEVEL, level_of};
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::newer::LEVEL;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tracing::{Span, info};
 
 /// The header that contains the level.
@@ -94,7 +95,7 @@ impl PeerLevels {
         id: NodeId,
         headers: &HeaderMap,
     ) -> Result<(), HandshakeError> {
-        let mut levels = lock(&self.known);
+        let mut levels = self.known.lock();
         // The peer was forgotten during the handshake.
         if self.links.find(id).is_none() {
             return Ok(());
@@ -107,7 +108,7 @@ impl PeerLevels {
         let has_changed = levels.record_peer(id, announced_level(headers));
         if has_changed {
             let this = Arc::clone(self);
-            let current_levels = move || lock(&this.known).peers().clone();
+            let current_levels = move || this.known.lock().peers().clone();
             self.tasks
                 .save_in_background(|records| records.save_levels(current_levels));
         }
@@ -117,7 +118,7 @@ impl PeerLevels {
     /// Removes these nodes' levels and links under one lock, so that a concurrent handshake cannot
     /// record a level for a node without a link. Returns the removed links.
     pub(crate) fn remove_with_links(&self, ids: &[NodeId]) -> Vec<Arc<Link>> {
-        let mut levels = lock(&self.known);
+        let mut levels = self.known.lock();
         ids.iter().for_each(|id| levels.forget(*id));
         self.links.remove(ids)
     }
@@ -126,7 +127,7 @@ impl PeerLevels {
     /// connected.
     #[must_use]
     pub fn of(&self, id: NodeId) -> Option<u8> {
-        lock(&self.known).of(id)
+        self.known.lock().of(id)
     }
 
     /// Re-encodes a request so that all members can read it. See [`Levels::negotiate_format`].
@@ -139,7 +140,9 @@ impl PeerLevels {
         members: &Members,
         store_format: u8,
     ) -> Result<Payload, NodeId> {
-        lock(&self.known).negotiate_format(request, members, store_format)
+        self.known
+            .lock()
+            .negotiate_format(request, members, store_format)
     }
 
     /// Inspects a command that a range (shard) has applied, in case it announces that
@@ -150,13 +153,14 @@ impl PeerLevels {
 
     /// Records the feature level of a store that was loaded from a snapshot.
     pub fn on_snapshot_loaded(&self, store: &Store) {
-        lock(&self.known).require_for_store(store);
+        self.known.lock().require_for_store(store);
     }
 
     /// Whether a node is known to be too old for the entries in the log.
     #[must_use]
     pub fn is_too_old(&self, node: ReplicaId) -> bool {
-        lock(&self.known)
+        self.known
+            .lock()
             .check(NodeId::of_main_replica(node))
             .is_err()
     }
@@ -172,7 +176,7 @@ impl PeerLevels {
         if level <= FIRST_LEVEL || !self.records.raise_layout(level.into())? {
             return Ok(());
         }
-        lock(&self.known).require(level);
+        self.known.lock().require(level);
         // A new directory has no earlier version to return to.
         if self.records.admission().has_started_empty() {
             return Ok(());

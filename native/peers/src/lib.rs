@@ -85,6 +85,7 @@ use raftwerk_node::admission::{KnownAddresses, Locations, PeerAddress};
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::NodeId;
 
+use parking_lot::Mutex;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Members, Timing};
@@ -94,7 +95,7 @@ use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::peer_url::PeerUrl;
 use records::PeerRecords;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tasks::Tasks;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
@@ -235,7 +236,7 @@ impl Peers {
     /// Starts dialing every peer on the current runtime, and starts address discovery. `join` lists
     /// additional nodes to ask for addresses.
     pub fn dial_all(self: &Arc<Self>, join: Vec<String>) {
-        lock(&self.other_addresses).seeds = join;
+        self.other_addresses.lock().seeds = join;
         let peers = Arc::clone(self);
         self.tasks.start(async move {
             let discovery = discovery::run(Arc::clone(&peers));
@@ -253,7 +254,7 @@ impl Peers {
     /// Every address at which this node may find its cluster.
     #[must_use]
     pub fn known_addresses(&self) -> Vec<String> {
-        let mut known = lock(&self.other_addresses).clone();
+        let mut known = self.other_addresses.lock().clone();
         known
             .peers
             .extend(self.links.all().iter().map(|link| link.url().to_string()));
@@ -371,7 +372,7 @@ impl Peers {
         if is_removed {
             // The node needs these addresses to rejoin, so they also stay on disk.
             let urls = dropped.iter().map(|link| link.published_url().to_string());
-            lock(&self.other_addresses).peers = urls.collect();
+            self.other_addresses.lock().peers = urls.collect();
             return;
         }
         for link in dropped {
@@ -437,7 +438,7 @@ impl Peers {
             return (false, Some(reason.to_string()));
         };
         let up = link.is_up();
-        let error = lock(&link.error).clone();
+        let error = link.error.lock().clone();
         // A peer's feature level is recorded at its first handshake, and survives a restart. So a
         // known level means that the peer has connected before.
         let error = error.or_else(|| match (up, self.levels.of(id)) {
@@ -447,11 +448,6 @@ impl Peers {
         });
         (up, error)
     }
-}
-
-/// Locks a mutex, ignoring poisoning.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

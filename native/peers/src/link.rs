@@ -1,14 +1,13 @@
 //! The state of the outgoing connection to one peer: its address, send queues and last error.
 
 use crate::limits::PEER_BULK_FRAMES;
-use crate::lock;
 use crate::queue::Queue;
+use parking_lot::{Mutex, MutexGuard};
 use raftwerk_node::admission::PeerAddress;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tracing::{Span, info, warn};
@@ -106,7 +105,7 @@ impl Link {
     }
 
     pub fn address(&self) -> MutexGuard<'_, PeerAddress> {
-        lock(&self.address)
+        self.address.lock()
     }
 
     /// Records the address that the peer advertises in its handshake.
@@ -132,12 +131,12 @@ impl Link {
     }
 
     pub fn queue(&self) -> MutexGuard<'_, Queue> {
-        lock(&self.queue)
+        self.queue.lock()
     }
 
     /// The low-priority frames: snapshot chunks and their acknowledgments.
     pub fn bulk(&self) -> MutexGuard<'_, VecDeque<Vec<u8>>> {
-        lock(&self.bulk)
+        self.bulk.lock()
     }
 
     /// Queues a low-priority frame, evicting the oldest if the queue is full.
@@ -167,9 +166,9 @@ impl Link {
     /// Marks the link as connected, and discards everything that was queued for earlier
     /// connections.
     pub fn mark_connected(&self) {
-        *lock(&self.error) = None;
-        *lock(&self.expected_by) = None;
-        lock(&self.logged_errors).clear();
+        *self.error.lock() = None;
+        *self.expected_by.lock() = None;
+        self.logged_errors.lock().clear();
         self.queue().clear();
         self.bulk().clear();
         self.up.store(true, SeqCst);
@@ -184,17 +183,17 @@ impl Link {
 
     /// Records that the peer has closed the connection on purpose, so its absence is no warning yet.
     pub fn expect_absence(&self) {
-        *lock(&self.expected_by) = Some(Instant::now() + RESTART_GRACE);
+        *self.expected_by.lock() = Some(Instant::now() + RESTART_GRACE);
     }
 
     /// Like [`Self::set_error`], for a peer that may not have been started yet.
     pub fn set_unreachable(&self, reason: &str) {
-        let mut expected_by = lock(&self.expected_by);
+        let mut expected_by = self.expected_by.lock();
         if expected_by
             .take_if(|deadline| Instant::now() >= *deadline)
             .is_some()
         {
-            lock(&self.logged_errors).clear();
+            self.logged_errors.lock().clear();
         }
         if expected_by.is_none() {
             self.set_error(reason);
@@ -205,15 +204,15 @@ impl Link {
 
     /// Returns whether the error should be logged.
     fn record_error(&self, reason: &str) -> bool {
-        *lock(&self.error) = Some(reason.to_string());
-        let mut logged = lock(&self.logged_errors);
+        *self.error.lock() = Some(reason.to_string());
+        let mut logged = self.logged_errors.lock();
         logged.len() < MAX_REASONS && logged.insert(reason.to_string())
     }
 
     /// Records how the peer's flags differ from this node's, and logs each change.
     pub fn set_flag_mismatch(&self, difference: Option<String>) {
         let id = self.id;
-        let mut previous = lock(&self.flag_mismatch);
+        let mut previous = self.flag_mismatch.lock();
         if *previous == difference {
             return;
         }
@@ -225,6 +224,6 @@ impl Link {
     }
 
     pub fn flag_mismatch(&self) -> Option<String> {
-        lock(&self.flag_mismatch).clone()
+        self.flag_mismatch.lock().clone()
     }
 }

@@ -5,8 +5,8 @@ use crate::groups::Groups;
 use crate::limits::PEER_CONNECT;
 use crate::link::Link;
 use crate::link_history::{LinkChange, LinkHistory};
-use crate::lock;
 use crate::queue::Outgoing;
+use parking_lot::{Mutex, RwLock};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
@@ -18,8 +18,8 @@ use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 use tracing::{Span, info};
 
@@ -65,28 +65,20 @@ impl Links {
         }
     }
 
-    fn by_id(&self) -> RwLockReadGuard<'_, ById> {
-        self.by_id.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn by_id_mut(&self) -> RwLockWriteGuard<'_, ById> {
-        self.by_id.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Recounts the connected peers. Without the write lock, a thread could overwrite a newer count
     /// with its own older one.
     fn update_connected_gauge(&self) {
-        let links = self.by_id_mut();
+        let links = self.by_id.write();
         let connected = links.values().filter(|link| link.is_up());
         self.metrics.connected.set(connected.count() as u64);
     }
 
     pub(crate) fn find(&self, id: NodeId) -> Option<Arc<Link>> {
-        self.by_id().get(&id).cloned()
+        self.by_id.read().get(&id).cloned()
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Link>> {
-        self.by_id().values().cloned().collect()
+        self.by_id.read().values().cloned().collect()
     }
 
     pub(crate) fn connected(&self) -> impl Iterator<Item = Arc<Link>> {
@@ -129,7 +121,10 @@ impl Links {
     /// cluster, so whoever has that address now would execute it.
     #[must_use]
     pub fn may_have_left(&self, id: NodeId, url: &PeerUrl) -> bool {
-        self.by_id().get(&id).is_some_and(|link| !link.is_at(url))
+        self.by_id
+            .read()
+            .get(&id)
+            .is_some_and(|link| !link.is_at(url))
     }
 
     /// The URL to show for a peer. It keeps its host name while [`Self::url`] is an IP address.
@@ -140,12 +135,12 @@ impl Links {
 
     /// Checks that the peer `id` already has a link, or that one more link can be added.
     pub fn check_capacity_for(&self, id: NodeId) -> Result<(), TooManyPeers> {
-        check_capacity(&self.by_id(), id)
+        check_capacity(&self.by_id.read(), id)
     }
 
     /// The link to a peer, which is added if there is none.
     pub(crate) fn add(&self, id: NodeId, url: &PeerUrl) -> Result<Arc<Link>, TooManyPeers> {
-        let mut links = self.by_id_mut();
+        let mut links = self.by_id.write();
         check_capacity(&links, id)?;
         let new = Link::new(id, PeerAddress::new(url.clone(), None), self.span.clone());
         Ok(Arc::clone(links.entry(id).or_insert(Arc::new(new))))
@@ -153,9 +148,9 @@ impl Links {
 
     /// Removes the links to these nodes, and returns them.
     pub(crate) fn remove(&self, ids: &[NodeId]) -> Vec<Arc<Link>> {
-        let mut links = self.by_id_mut();
+        let mut links = self.by_id.write();
         for id in ids {
-            lock(&self.history).record(id.0, Instant::now(), None);
+            self.history.lock().record(id.0, Instant::now(), None);
         }
         ids.iter().filter_map(|id| links.remove(id)).collect()
     }
@@ -217,17 +212,19 @@ impl Links {
     /// The recent changes of all links. Each link's changes are in order.
     #[must_use]
     pub fn changes(&self) -> Vec<LinkChange> {
-        lock(&self.history).changes()
+        self.history.lock().changes()
     }
 
     fn record_state(&self, link: &Link, since: Instant) {
-        let cuts = lock(&self.cuts);
+        let cuts = self.cuts.lock();
         let is_up = link.is_up() && !cuts.contains(&link.id);
-        lock(&self.history).record(link.id.0, since, Some(is_up));
+        self.history.lock().record(link.id.0, since, Some(is_up));
     }
 
     pub(crate) fn on_attempt_failed(&self, link: &Link, first_attempt: Instant) {
-        lock(&self.history).record_failed_attempt(link.id.0, first_attempt, Instant::now());
+        self.history
+            .lock()
+            .record_failed_attempt(link.id.0, first_attempt, Instant::now());
     }
 
     pub(crate) fn on_connected(&self, link: &Link) {
@@ -241,10 +238,12 @@ impl Links {
 
     pub(crate) fn on_disconnected(&self, link: &Link, reason: &str, failed_at: Instant) {
         link.up.store(false, SeqCst);
-        lock(&self.history).record_disconnect(link.id.0, failed_at, reason);
+        self.history
+            .lock()
+            .record_disconnect(link.id.0, failed_at, reason);
         self.update_connected_gauge();
         info!(parent: &self.span, "connection to node {} ended: {reason}", link.id);
-        *lock(&link.error) = Some(reason.to_string());
+        *link.error.lock() = Some(reason.to_string());
         for outgoing in link.queue().clear() {
             self.dropped(&outgoing, "the connection ended");
         }
@@ -264,7 +263,7 @@ impl Links {
     /// Changes the set of cut peers. To simulate a partition, this node drops all messages to them.
     pub fn cut(&self, change: impl FnOnce(&mut BTreeSet<NodeId>)) {
         let to: Vec<u64> = {
-            let mut cuts = lock(&self.cuts);
+            let mut cuts = self.cuts.lock();
             change(&mut cuts);
             cuts.retain(|peer| self.find(*peer).is_some());
             cuts.iter().map(|node| node.0).collect()
@@ -288,11 +287,11 @@ impl Links {
     /// The peers to which this node sends nothing.
     #[must_use]
     pub fn cuts(&self) -> Vec<NodeId> {
-        lock(&self.cuts).iter().copied().collect()
+        self.cuts.lock().iter().copied().collect()
     }
 
     fn is_cut(&self, to: NodeId) -> bool {
-        lock(&self.cuts).contains(&to)
+        self.cuts.lock().contains(&to)
     }
 }
 

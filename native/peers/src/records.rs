@@ -3,7 +3,7 @@
 //!
 //! Writes are serialized, and each file is replaced atomically.
 
-use crate::lock;
+use parking_lot::Mutex;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{
@@ -17,7 +17,6 @@ use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use std::io;
 use std::ops::Deref;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use tokio::sync::watch;
 
@@ -110,12 +109,12 @@ impl PeerRecords {
 
     /// This node's admission state: initially from disk, and later as published by the event loop.
     pub fn admission(&self) -> impl Deref<Target = Admission> {
-        lock(&self.admission)
+        self.admission.lock()
     }
 
     /// Publishes the event loop's admission state to the connection tasks.
     pub fn publish(&self, admission: &Admission) {
-        let mut published = lock(&self.admission);
+        let mut published = self.admission.lock();
         published.clone_from(admission);
         self.is_participating
             .store(admission.is_participating(), SeqCst);
@@ -141,17 +140,17 @@ impl PeerRecords {
 
     /// Where this node, its peers and former members have run.
     pub(crate) fn locations(&self) -> Locations {
-        lock(&self.locations).clone()
+        self.locations.lock().clone()
     }
 
     /// See [`Locations::replacement_of`].
     pub(crate) fn replacement_of(&self, peer: NodeId, local: NodeId) -> Option<NodeId> {
-        lock(&self.locations).replacement_of(peer, local)
+        self.locations.lock().replacement_of(peer, local)
     }
 
     /// Returns whether the locations have changed.
     pub(crate) fn update_locations(&self, change: impl FnOnce(&mut Locations)) -> bool {
-        let mut locations = lock(&self.locations);
+        let mut locations = self.locations.lock();
         let before = locations.clone();
         change(&mut locations);
         *locations != before
@@ -174,7 +173,7 @@ impl PeerRecords {
             locations.on_start(hello, earlier, crate::introduction::unix_millis())
         });
         let saved = self.save_locations();
-        lock(&self.locations).is_unsaved = saved.is_err();
+        self.locations.lock().is_unsaved = saved.is_err();
         saved
     }
 
@@ -186,7 +185,7 @@ impl PeerRecords {
     /// The data directory's format version.
     #[must_use]
     pub fn layout(&self) -> u32 {
-        let identity = lock(&self.identity);
+        let identity = self.identity.lock();
         identity.as_ref().map_or(FORMAT, |identity| identity.format)
     }
 
@@ -195,7 +194,7 @@ impl PeerRecords {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn raise_layout(&self, to: u32) -> io::Result<bool> {
-        match lock(&self.identity).as_mut() {
+        match self.identity.lock().as_mut() {
             Some(identity) => self.dir.raise_layout(identity, to),
             None => Ok(false),
         }
@@ -203,7 +202,7 @@ impl PeerRecords {
 
     /// The cluster's initial members.
     pub(crate) fn initial_members(&self) -> Vec<NodeId> {
-        let identity = lock(&self.identity);
+        let identity = self.identity.lock();
         identity
             .as_ref()
             .map_or_else(Vec::new, |identity| identity.initial_members.clone())

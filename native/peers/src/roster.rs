@@ -1,13 +1,13 @@
 //! Tracks and persists the cluster's members, and all node IDs that were ever used.
 
-use crate::lock;
 use crate::tasks::Tasks;
+use parking_lot::Mutex;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Members, Membership};
 use raftwerk_node::admission::UsedIds;
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// What node `me` knows about current and former members.
 pub struct Roster {
@@ -48,7 +48,7 @@ impl Roster {
     /// The newest committed members, if this node knows any.
     #[must_use]
     pub fn members(&self) -> Option<BTreeSet<NodeId>> {
-        lock(&self.known).members.clone()
+        self.known.lock().members.clone()
     }
 
     /// Whether this node is one of the committed members.
@@ -61,7 +61,7 @@ impl Roster {
     /// still knows the members if its log is found corrupt at startup.
     pub fn set_membership(&self, membership: Membership) {
         let ids = membership.members.all().into_iter().map(|node| node.0);
-        lock(&self.known).members = Some(ids.map(NodeId).collect());
+        self.known.lock().members = Some(ids.map(NodeId).collect());
         self.tasks
             .save_in_background(move |records| records.save_membership(&membership));
     }
@@ -75,7 +75,7 @@ impl Roster {
     /// All node IDs that were ever used, from this node's records and the replicated settings.
     #[must_use]
     pub fn used_ids(&self) -> UsedIds {
-        let mut used = lock(&self.known).used.clone();
+        let mut used = self.known.lock().used.clone();
         used.add(self.settings.get().used_ids.0.iter().copied());
         used
     }
@@ -90,13 +90,13 @@ impl Roster {
     pub(crate) fn merge_reported_ids(self: &Arc<Self>, node: NodeId, ranges: Vec<[u64; 2]>) {
         // An empty list comes from a version that does not track used IDs, and is not a report.
         if !ranges.is_empty() {
-            lock(&self.known).id_reporters.insert(node);
+            self.known.lock().id_reporters.insert(node);
         }
         self.add_used(ranges);
     }
 
     fn add_used(self: &Arc<Self>, ranges: impl IntoIterator<Item = [u64; 2]>) {
-        let has_changed = lock(&self.known).used.add(ranges);
+        let has_changed = self.known.lock().used.add(ranges);
         if has_changed {
             let this = Arc::clone(self);
             self.tasks
@@ -107,7 +107,7 @@ impl Roster {
     /// Makes this node ask all members for their used IDs again. Call it when this node may have
     /// missed membership changes.
     pub fn reset_id_reports(&self) {
-        lock(&self.known).id_reporters.clear();
+        self.known.lock().id_reporters.clear();
     }
 
     /// Whether another member still has to report which node IDs were ever used. All members are
@@ -115,7 +115,7 @@ impl Roster {
     /// member itself waits for no reports.
     pub(crate) fn awaits_id_reports(&self) -> bool {
         let me = self.me;
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let members = known.members.as_ref().filter(|all| all.contains(&me));
         let mut others = members.into_iter().flatten().filter(|id| **id != me);
         others.any(|id| !known.id_reporters.contains(id))

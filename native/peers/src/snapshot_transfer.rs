@@ -10,10 +10,11 @@
 
 mod window;
 
+use crate::Links;
 use crate::groups::Groups;
 use crate::limits::{SNAPSHOT_MAX_CHUNKS_IN_FLIGHT, SNAPSHOT_MAX_RESTARTS};
 use crate::tasks::Tasks;
-use crate::{Links, lock};
+use parking_lot::Mutex;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Lane, SnapshotMeta, Streamed};
@@ -30,7 +31,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -169,7 +170,7 @@ impl SnapshotTransfers {
             position: 0,
             task,
         };
-        let mut transfers = lock(&self.transfers);
+        let mut transfers = self.transfers.lock();
         // A leader may outlive any number of members.
         transfers.retain(|_, earlier| !earlier.task.is_finished());
         transfers.insert((group, to), running);
@@ -177,7 +178,7 @@ impl SnapshotTransfers {
 
     /// The group whose snapshot a node is receiving from this one, and how far the transfer is.
     pub fn position(&self, node: NodeId) -> Option<(GroupId, u64)> {
-        let transfers = lock(&self.transfers);
+        let transfers = self.transfers.lock();
         transfers.iter().find_map(|(&(group, to), running)| {
             let is_active = running.position > 0 && !running.task.is_finished();
             (to == node && is_active).then_some((group, running.position))
@@ -186,17 +187,19 @@ impl SnapshotTransfers {
 
     /// Aborts the transfers of a group that this node no longer leads.
     pub fn abort_group(&self, group: GroupId) {
-        lock(&self.transfers).retain(|(transfer_group, _), _| *transfer_group != group);
+        self.transfers
+            .lock()
+            .retain(|(transfer_group, _), _| *transfer_group != group);
     }
 
     pub(crate) fn abort_all(&self) {
-        lock(&self.transfers).clear();
+        self.transfers.lock().clear();
     }
 
     /// Passes a peer's acknowledgment to its transfer, unless it belongs to another replication
     /// session (`lane`).
     pub(crate) fn on_ack(&self, from: NodeId, ack: ChunkAck) {
-        if let Some(running) = lock(&self.transfers).get_mut(&(ack.group, from))
+        if let Some(running) = self.transfers.lock().get_mut(&(ack.group, from))
             && running.lane == ack.lane
         {
             let is_decoding = running.position.min(ack.received_bytes) >= running.total_bytes;
@@ -422,7 +425,7 @@ impl SnapshotFile {
         length: usize,
     ) -> Result<Chunk, TransferError> {
         let source = Arc::clone(source);
-        let read = spawn_blocking(move || lock(&source).read_and_hash(offset, length)).await;
+        let read = spawn_blocking(move || source.lock().read_and_hash(offset, length)).await;
         let read = read.map_err(corrupt)?;
         Ok(Chunk {
             group: transfer.group,

@@ -1,11 +1,11 @@
 //! The background tasks for peer connections. None is started before `start` or after `stop`.
 
-use crate::lock;
 use crate::records::PeerRecords;
+use parking_lot::Mutex;
 use raftwerk_disk::identity::DataError;
 use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::RwLock;
 use tokio::task::JoinHandle;
@@ -41,25 +41,25 @@ impl Tasks {
 
     /// Starts the discovery task, and makes the current runtime the one for all later tasks.
     pub fn start(&self, discovery: impl Future<Output = ()> + Send + 'static) {
-        let mut running = lock(&self.running);
+        let mut running = self.running.lock();
         running.runtime = Some(Handle::current());
         running.discovery = Some(tokio::spawn(discovery));
     }
 
     /// Prevents new tasks from starting. Returns the dialers and the discovery task.
     pub fn stop(&self) -> Vec<JoinHandle<()>> {
-        let running = std::mem::take(&mut *lock(&self.running));
+        let running = std::mem::take(&mut *self.running.lock());
         let dialers = running.dialers.into_values();
         dialers.chain(running.discovery).collect()
     }
 
     pub fn runtime(&self) -> Option<Handle> {
-        lock(&self.running).runtime.clone()
+        self.running.lock().runtime.clone()
     }
 
     /// Starts the task that dials a peer, aborting any earlier one.
     pub fn start_dialer(&self, id: NodeId, dialer: impl Future<Output = ()> + Send + 'static) {
-        let mut running = lock(&self.running);
+        let mut running = self.running.lock();
         if let Some(runtime) = running.runtime.clone()
             && let Some(previous) = running.dialers.insert(id, runtime.spawn(dialer))
         {
@@ -68,7 +68,7 @@ impl Tasks {
     }
 
     pub fn abort_dialer(&self, id: NodeId) {
-        if let Some(task) = lock(&self.running).dialers.remove(&id) {
+        if let Some(task) = self.running.lock().dialers.remove(&id) {
             task.abort();
         }
     }

@@ -5,6 +5,7 @@ use crate::disk::{GroupDisk, Writers};
 use crate::event_loop::ReplicaParts;
 use crate::logging;
 use crate::options::NodeOptions;
+use parking_lot::Mutex;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
@@ -22,7 +23,7 @@ use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::Replica;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::{info, warn};
 
@@ -54,7 +55,7 @@ impl Replicas {
     fn change_replica(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
         let group = range.group;
         let data = &self.options.data;
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         match step {
             ReplicaStep::Create(id) => {
                 // An earlier replica of this group may have left snapshots here.

@@ -347,7 +347,7 @@ impl SharedState {
             main_inbox: Arc::clone(&self.inbox),
             writers,
             booted,
-            names: std::sync::Mutex::default(),
+            names: parking_lot::Mutex::default(),
         }
     }
 

@@ -1,9 +1,10 @@
 //! A temporary server for `cargo xtask play`, which holds the port until the real server is built. It
 //! serves the web UI with a tag for the build progress, which the UI polls (`web/src/source/host.rs`).
 
+use parking_lot::Mutex;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Result;
 
@@ -62,7 +63,7 @@ impl Playground {
         let status = Arc::new(Mutex::new(BuildStatus::BuildingUi));
         let shared = Arc::clone(&status);
         let server = Server::start(listener, move |request| {
-            let status = *shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let status = *shared.lock();
             let file = status.mode().and_then(|mode| file(&ui_dir, request, mode));
             file.unwrap_or_else(|| unavailable(status))
         })?;
@@ -76,7 +77,7 @@ impl Playground {
 
     /// Updates the reported progress.
     pub fn report(&self, status: BuildStatus) {
-        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
+        *self.status.lock() = status;
     }
 }
 

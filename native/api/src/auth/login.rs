@@ -17,6 +17,7 @@ mod tests;
 
 use crate::auth::lease_token::LeaseToken;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use parking_lot::Mutex;
 use queue::{HASHING, Permit};
 use raftwerk_node::access::{Access, Caller, Password};
 use raftwerk_node::eviction::evict_oldest;
@@ -24,7 +25,6 @@ use raftwerk_wire::access::AccessError;
 use secrets::Purpose;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 /// The default token lifetime (`--token-seconds`).
@@ -293,12 +293,12 @@ impl Authenticator {
 
     /// Whether a password is known to be wrong. It stays cached for as long as a client repeats it.
     fn was_rejected(&self, attempt: &(String, u64), now: u128) -> bool {
-        let mut rejected = self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rejected = self.rejected.lock();
         rejected.get_mut(attempt).map(|time| *time = now).is_some()
     }
 
     fn remember_rejected(&self, attempt: (String, u64), now: u128) {
-        let mut rejected = self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rejected = self.rejected.lock();
         evict_oldest(&mut rejected, CACHE_CAPACITY, |time| *time);
         rejected.insert(attempt, now);
     }
@@ -306,7 +306,7 @@ impl Authenticator {
     /// Looks up cached credentials, and extends their expiry. Ignores an entry that is older than
     /// its user's current password.
     fn cache_lookup(&self, access: &Access, key: &str) -> Option<Caller> {
-        let mut accepted = self.lock();
+        let mut accepted = self.accepted.lock();
         let (caller, expiry) = accepted
             .get_mut(key)
             .filter(|(_, expiry)| now() < *expiry)?;
@@ -318,7 +318,7 @@ impl Authenticator {
     }
 
     fn cache_insert(&self, key: String, caller: Caller) -> Caller {
-        let mut accepted = self.lock();
+        let mut accepted = self.accepted.lock();
         let now = now();
         if accepted.len() >= CACHE_CAPACITY {
             accepted.retain(|_, (_, expiry)| now < *expiry);
@@ -332,10 +332,6 @@ impl Authenticator {
     /// One token lifetime from now, in milliseconds since the Unix epoch.
     fn next_expiry(&self) -> u128 {
         now() + u128::from(self.token_seconds) * 1_000
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, (Caller, u128)>> {
-        self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,9 +5,9 @@
 
 use super::DnsSource;
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use raftwerk_node::eviction::evict_oldest;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -44,7 +44,7 @@ impl Expiries {
                 .map(|lease| self.refresh(source, lease)),
         )
         .await;
-        let known = self.lock();
+        let known = self.0.lock();
         let now = Instant::now();
         let left = |lease| {
             known
@@ -60,7 +60,7 @@ impl Expiries {
     /// Selects the leases to ask the leader about now, earliest expiry first, and marks them as
     /// checked.
     fn take_due(&self, leases: &BTreeSet<i64>) -> Vec<i64> {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         let now = Instant::now();
         evict_oldest(&mut known, MAX_CACHED_LEASES, |expiry| expiry.checked_at);
         let is_due = |lease: &i64| {
@@ -93,13 +93,9 @@ impl Expiries {
         let seconds = timeout(LEADER_TIMEOUT, source.seconds_left(lease))
             .await
             .ok()??;
-        self.lock().get_mut(&lease)?.not_before =
+        self.0.lock().get_mut(&lease)?.not_before =
             checked_at.checked_add(Duration::from_secs(seconds))?;
         Some(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<i64, Expiry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -118,12 +114,12 @@ mod tests {
             };
             (lease, expiry)
         });
-        expiries.lock().extend(ended);
+        expiries.0.lock().extend(ended);
         let not_before = start + Duration::from_secs(86_400);
         expiries.take_due(&[0].into());
-        expiries.lock().get_mut(&0).unwrap().not_before = not_before;
+        expiries.0.lock().get_mut(&0).unwrap().not_before = not_before;
         expiries.take_due(&[-1].into());
-        let known = expiries.lock();
+        let known = expiries.0.lock();
         assert!(known.len() < MAX_CACHED_LEASES);
         assert_eq!(known[&0].not_before, not_before);
     }

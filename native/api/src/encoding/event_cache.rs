@@ -2,11 +2,12 @@
 //! watchers.
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost_reflect::MethodDescriptor;
 use raftwerk_kv::{Event, Update};
 use raftwerk_net::limits::OUTBOUND_BYTES;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 /// Limits on the cached entries and their source bytes, which the newest entry may exceed. Entries
@@ -59,7 +60,7 @@ impl EventCache {
         let entry = self.entry(source);
         let text = entry.text.get_or_try_init(|| encode).await?;
         if text.len() > MAX_TEXT_BYTES {
-            self.lock().retain(|other| !Arc::ptr_eq(other, &entry));
+            self.0.lock().retain(|other| !Arc::ptr_eq(other, &entry));
         }
         Ok(text.clone())
     }
@@ -70,7 +71,7 @@ impl EventCache {
             CacheKey::Update(update, _) => bytes(update),
             CacheKey::Message(_, chunks) => chunks.iter().map(Bytes::len).sum(),
         };
-        let mut entries = self.lock();
+        let mut entries = self.0.lock();
         if let Some(cached) = entries.iter().find(|entry| entry.source == source) {
             return Arc::clone(cached);
         }
@@ -90,10 +91,6 @@ impl EventCache {
         });
         entries.push_front(Arc::clone(&new));
         new
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Arc<Entry>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,6 +5,7 @@ use super::{ForwardedRequest, ForwardedResponse, STALE_SETTINGS_ON_WIRE, encode,
 use crate::limits::{FORWARD_TIMEOUT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST_TIMEOUT};
 use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use raftwerk_channels::call::{Envelope, ForwardResult, TrafficClass};
 use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_net::budget::OUTBOUND;
@@ -19,7 +20,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use std::iter::from_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot};
@@ -151,7 +152,7 @@ async fn exchange(
 ) {
     let (reader, mut writer) = tokio::io::split(socket);
     let waiters = Mutex::new(Pending::<PendingForward>::default());
-    let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
+    let waiters = || waiters.lock();
     let mut batch = Vec::new();
     // The request whose response has arrived and is waiting for memory.
     let mut waiting_for_memory = None;

@@ -1,11 +1,12 @@
 //! The HTTP/2 channels over which watches, backups and etcd calls are proxied, one per peer.
 
 use crate::limits::PROXY_WINDOW_BYTES;
+use parking_lot::Mutex;
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The connections to all nodes.
@@ -31,7 +32,7 @@ impl ConnectionPool {
         connect_timeout: Duration,
         is_known: impl Fn(NodeId) -> bool,
     ) -> Arc<Channel> {
-        let mut channels = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.by_node.lock();
         if let Some((timeout, channel)) = channels.get(&node)
             && (*timeout / 2..=*timeout * 4 / 3).contains(&connect_timeout)
         {
@@ -67,6 +68,6 @@ mod tests {
         let permanent = open(1);
         (2..200).for_each(|node| drop(open(node)));
         assert!(Arc::ptr_eq(&open(1), &permanent));
-        assert_eq!(pool.by_node.lock().unwrap().len(), 2);
+        assert_eq!(pool.by_node.lock().len(), 2);
     }
 }

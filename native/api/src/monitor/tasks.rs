@@ -3,10 +3,10 @@
 //! Loops retry their own errors, so only a bug ends one. It is not restarted, because its state is unknown.
 
 use futures_util::FutureExt;
+use parking_lot::Mutex;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use std::collections::BTreeSet;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tracing::error;
 
 pub(crate) const TASK_FAILED: &str = "task_failed";
@@ -17,12 +17,8 @@ const MAX_FAILURES: usize = 8;
 /// Process-wide, like the panic hook.
 static FAILURES: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-fn failures() -> MutexGuard<'static, BTreeSet<String>> {
-    FAILURES.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 fn record(failure: String) {
-    let mut recorded = failures();
+    let mut recorded = FAILURES.lock();
     if recorded.len() < MAX_FAILURES {
         recorded.insert(failure);
     }
@@ -52,7 +48,7 @@ pub(crate) async fn supervise(name: &str, task: impl Future<Output = ()>) {
 
 /// The failures so far, if there are any.
 pub(crate) fn problem() -> Option<HealthProblem> {
-    let message = Vec::from_iter(failures().iter().cloned()).join("; ");
+    let message = Vec::from_iter(FAILURES.lock().iter().cloned()).join("; ");
     let remedy = "Restart the node, and report this bug with its log.";
     (!message.is_empty()).then(|| Severity::Degraded.problem(TASK_FAILED, &message, remedy))
 }

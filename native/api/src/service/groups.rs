@@ -7,6 +7,7 @@ use super::local_node::LocalNode;
 use super::users::Users;
 use crate::service::Context;
 use axum::http::{HeaderMap, HeaderValue};
+use parking_lot::Mutex;
 use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Problem;
@@ -14,7 +15,7 @@ use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Present if a node chose the request's range from its keys, and absent if the client named the
 /// range. The difference matters because a range's store may hold keys outside the range's bounds:
@@ -94,7 +95,7 @@ impl GroupRouter {
             .filter(|_| is_serving || forwarded);
         let uses_local_replica = replica.is_some();
         let key = (range.group, uses_local_replica);
-        let mut cache = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.ranges.lock();
         // Reuse the cached handle, unless the range's bounds or its local replica have changed.
         if let Some(cached) = cache.get(&key)
             && cached.has_bounds_of(range)

@@ -3,10 +3,11 @@
 //! Each watch reserves an estimate of its size. Every measurement of resident memory then sets how
 //! much all watches may reserve until the next one.
 
+use parking_lot::Mutex;
 use raftwerk_channels::memory::FULL_PERCENT;
 use raftwerk_kv::Keys;
 use raftwerk_net::limits::WATCHES;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The memory of a watch, without its keys.
@@ -67,7 +68,7 @@ impl WatchMemory {
             Keys::From(first) => first.len(),
         };
         let bytes = WATCH_BYTES + key_bytes as u64 + stream_bytes;
-        let mut usage = self.lock();
+        let mut usage = self.0.lock();
         let fits = match usage.max_bytes {
             Some(max_bytes) => usage.bytes + bytes <= max_bytes,
             None => usage.count < WATCHES,
@@ -86,7 +87,7 @@ impl WatchMemory {
     /// Records a measurement of the node's resident memory.
     pub fn on_measured(&self, resident: u64, limit: u64) {
         let share = |percent: u64| limit / 100 * percent;
-        let mut usage = self.lock();
+        let mut usage = self.0.lock();
         let up_to = |percent: u64| usage.bytes + share(percent).saturating_sub(resident);
         let returning = up_to(RETURN_PERCENT).min(usage.peak_bytes);
         let max_bytes = up_to(GROWTH_PERCENT).max(returning);
@@ -99,18 +100,14 @@ impl WatchMemory {
 
     /// Whether a watch was refused in the last minute.
     pub fn has_refused_recently(&self) -> bool {
-        let refused_at = self.lock().refused_at;
+        let refused_at = self.0.lock().refused_at;
         refused_at.is_some_and(|at| at.elapsed() < PROBLEM_TIME)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Usage> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for WatchReservation {
     fn drop(&mut self) {
-        let mut usage = self.memory.lock();
+        let mut usage = self.memory.0.lock();
         usage.count -= 1;
         usage.bytes -= self.bytes;
     }

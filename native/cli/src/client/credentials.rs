@@ -5,12 +5,12 @@ use crate::base::output::Failure;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::{HeaderValue, Method};
+use parking_lot::Mutex;
 use raftwerk_wire::access::AccessList;
 use raftwerk_wire::problem::ErrorKind;
 use std::fs::File;
 use std::io::{BufRead, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 pub const ACCESS_PATH: &str = "/v1/access";
 
@@ -51,10 +51,7 @@ impl Credentials {
     }
 
     pub fn header(&self) -> HeaderValue {
-        self.header
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.header.lock().clone()
     }
 
     /// A likely reason why the server has rejected these credentials.
@@ -73,7 +70,7 @@ impl Credentials {
             && let Ok(password) = read_password_file(file)
         {
             let header = basic_auth(&format!("{}:{password}", self.user));
-            *self.header.lock().unwrap_or_else(PoisonError::into_inner) = header;
+            *self.header.lock() = header;
         }
     }
 }
@@ -159,7 +156,10 @@ pub fn password_from(input: impl BufRead) -> Result<String, Failure> {
 
 /// Whether the cluster has authentication enabled.
 pub async fn is_enabled(endpoints: &Endpoints) -> Result<bool, Failure> {
-    match endpoints.request(Method::GET, ACCESS_PATH, Bytes::new()).await {
+    match endpoints
+        .request(Method::GET, ACCESS_PATH, Bytes::new())
+        .await
+    {
         Ok((_, response)) => Ok(parse_json::<AccessList>(&response)?.enabled),
         // A request can be denied only if authentication is enabled.
         Err(failure) if failure.server_error == Some(ErrorKind::Denied) => Ok(true),

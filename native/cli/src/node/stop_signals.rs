@@ -8,6 +8,7 @@
 
 use super::hangup::is_script_job;
 use libc::c_int;
+use parking_lot::Mutex;
 use std::io;
 use std::mem::zeroed;
 use std::os::unix::process::CommandExt;
@@ -15,7 +16,6 @@ use std::process::Command;
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
 pub const SIGNALS: [c_int; 2] = [libc::SIGTERM, libc::SIGINT];
@@ -45,9 +45,7 @@ pub fn deliver() -> io::Result<()> {
         block();
     };
     let thread = thread::Builder::new().name("signals".into()).spawn(run)?;
-    let mut slot = HANDLER_THREAD
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut slot = HANDLER_THREAD.lock();
     *slot = Some((sender, thread));
     Ok(())
 }
@@ -64,9 +62,7 @@ pub enum Program {
 /// Replaces this process with `command`, or exits if it was told to stop. Returns only if it fails.
 pub fn exec_unless_stopped(mut command: Command, program: Program) -> io::Error {
     // The lock is held until the `exec`, so that a concurrent restart waits for the thread too.
-    let mut slot = HANDLER_THREAD
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut slot = HANDLER_THREAD.lock();
     if let Some((sender, thread)) = slot.take() {
         drop(sender);
         // The thread cannot panic.

@@ -10,6 +10,7 @@ use axum::body::Body;
 use axum::extract::ws::Utf8Bytes;
 use axum::extract::{Extension, RawQuery, State};
 use axum::http::Response;
+use parking_lot::{Mutex, MutexGuard};
 use raftwerk_api::console::history::{encode, parse_window, respond};
 use raftwerk_api::console::subscriber::Class;
 use raftwerk_api::console::supervisor_gate::SupervisorGate;
@@ -25,7 +26,7 @@ use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::recording::Window;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::{broadcast, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
@@ -138,7 +139,7 @@ impl EventHub {
         self.publish(&processes);
         // Date a crash from the kill signal, so that it precedes the election that it causes.
         let changed_at = self.fleet.take_kill_time().unwrap_or(clock::now().0);
-        self.lock_history().record(changed_at, processes);
+        self.history.lock().record(changed_at, processes);
     }
 
     /// Records that a node's stream has connected or disconnected.
@@ -246,7 +247,7 @@ impl EventHub {
         let records = self.lock();
         let mut cluster_id = String::new();
         // Start with the crashes, freezes and restarts, and add the history of each node.
-        let mut items = self.lock_history().select(now, /* window */ None);
+        let mut items = self.history.lock().select(now, /* window */ None);
         for record in records.values() {
             items.extend(record.history.select(now, window));
             // End each node's history with its latest state.
@@ -278,11 +279,7 @@ impl EventHub {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, NodeRecord>> {
         // Records are replaced as a whole, so the map is usable after a panic elsewhere.
-        self.records.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn lock_history(&self) -> MutexGuard<'_, EventHistory> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.records.lock()
     }
 }
 

@@ -7,6 +7,7 @@
 use super::print_line;
 use super::process::{Exit, Process};
 use hyper::http::{HeaderMap, Method};
+use parking_lot::{Mutex, MutexGuard};
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_wire::observe::ProcessView;
 use raftwerk_wire::view::NodeCondition;
@@ -14,8 +15,8 @@ use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -414,7 +415,7 @@ impl Fleet {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Slot>> {
         // No slot is ever left half-changed, so the map is usable after a panic elsewhere.
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock()
     }
 }
 

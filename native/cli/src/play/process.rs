@@ -7,14 +7,15 @@
 //! the PID. The log file and its in-memory tail are bounded.
 
 use anyhow::{Result, anyhow};
+use parking_lot::Mutex;
 use raftwerk_disk::identity::private;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// The size at which the log is rotated to `log.old.txt`.
 const LOG_BYTES: u64 = 4 << 20;
@@ -63,7 +64,7 @@ impl Process {
     /// Sends a signal; `false` if the process has ended.
     #[must_use]
     pub fn signal(&self, signal: Signal) -> bool {
-        let alive = self.alive.lock().unwrap_or_else(PoisonError::into_inner);
+        let alive = self.alive.lock();
         alive.is_some_and(|pid| kill_process(pid, signal).is_ok())
     }
 }
@@ -119,7 +120,7 @@ fn reap(child: &mut Child, os_pid: Option<Pid>, alive: &Mutex<Option<Pid>>) -> S
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         while let Err(rustix::io::Errno::INTR) = waitid(WaitId::Pid(os_pid), options) {}
     }
-    let mut alive = alive.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut alive = alive.lock();
     *alive = None;
     match child.wait() {
         Ok(status) => describe_status(status),

@@ -12,6 +12,7 @@
 
 use crate::Progress;
 use crate::wal::{Files, LogFile, MAIN, is_same_file, open_or_create};
+use parking_lot::{Condvar, Mutex};
 use raftwerk_core::{Index, LogId};
 use raftwerk_wire::ids::{GroupId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,7 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -174,7 +175,7 @@ struct Mailbox {
 
 impl Mailbox {
     fn close(&self) {
-        self.lock().is_closed = true;
+        self.task.lock().is_closed = true;
         self.changed.notify_one();
         self.closed.notify_one();
     }
@@ -184,8 +185,8 @@ impl Mailbox {
         let idle = |task: &mut Task| {
             task.applied.is_empty() && task.destroyed.is_empty() && !task.is_closed
         };
-        let task = self.changed.wait_while(self.lock(), idle);
-        let mut task = task.unwrap_or_else(PoisonError::into_inner);
+        let mut task = self.task.lock();
+        self.changed.wait_while(&mut task, idle);
         Task {
             applied: std::mem::take(&mut task.applied),
             progress: std::mem::take(&mut task.progress),
@@ -197,14 +198,8 @@ impl Mailbox {
     /// Sleeps for [`WRITE_INTERVAL`], or until the mailbox is closed.
     fn pause(&self) {
         let is_open = |task: &mut Task| !task.is_closed;
-        drop(
-            self.closed
-                .wait_timeout_while(self.lock(), WRITE_INTERVAL, is_open),
-        );
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Task> {
-        self.task.lock().unwrap_or_else(PoisonError::into_inner)
+        self.closed
+            .wait_while_for(&mut self.task.lock(), is_open, WRITE_INTERVAL);
     }
 }
 
@@ -241,7 +236,7 @@ impl AppliedRecorder {
     /// Removes a group's records, once the WAL has its replica's tombstone. This is not durable, so
     /// startup repeats it.
     pub fn forget(&self, group: GroupId) {
-        let mut task = self.mailbox.lock();
+        let mut task = self.mailbox.task.lock();
         task.applied.remove(&group);
         task.progress.remove(&group);
         task.destroyed.insert(group);
@@ -314,7 +309,7 @@ impl AppliedTracker {
             self.replay.take_if(|(end, _)| applied.index.0 >= *end);
         }
         let mailbox = &self.recorder.mailbox;
-        let mut task = mailbox.lock();
+        let mut task = mailbox.task.lock();
         // If a record is already pending, the thread has been notified.
         let is_notified = !task.applied.is_empty();
         task.applied.insert(self.group, applied);

@@ -16,13 +16,14 @@ use super::writer::{append, encode_header};
 use crate::Progress;
 use crate::limits::{SNAPSHOT_DECODER_IDLE, SNAPSHOT_WRITE_BYTES};
 use crate::wal::{Files, LogFile, Stamp};
+use parking_lot::Mutex;
 use raftwerk_core::{ClusterId, LogId, SnapshotMeta};
 use raftwerk_kv::Store;
 use raftwerk_wire::newer::NewerVersionError;
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::resume_unwind;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
 /// After each chunk, this much of the file before it is dropped from the page cache. The kernel
@@ -214,7 +215,7 @@ impl<F: Files> SnapshotDir<F> {
     /// Stages a received snapshot, which is complete, synced and verified. `stamp` is that of its
     /// last write.
     pub fn stage(&self, last: LogId, stamp: Option<Stamp>) -> io::Result<()> {
-        self.stamps().insert(last, stamp);
+        self.stamps.lock().insert(last, stamp);
         self.rename(&temp_name(&staged_name(last)), &staged_name(last))
     }
 
@@ -235,18 +236,14 @@ impl<F: Files> SnapshotDir<F> {
     /// The stamp that a loaded or received snapshot had when it was verified. The file may have
     /// been damaged since.
     pub fn verified_stamp(&self, last: LogId) -> Option<Stamp> {
-        *self.stamps().get(&last)?
-    }
-
-    fn stamps(&self) -> MutexGuard<'_, BTreeMap<LogId, Option<Stamp>>> {
-        self.stamps.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.stamps.lock().get(&last)?
     }
 
     /// Opens a file for loading, and records its stamp before any of it is read.
     fn open_stamped(&self, name: &str) -> io::Result<F::File> {
         let file = self.files.open(name)?;
         if let Some(last) = parse(name, ".snap").or(parse(name, ".staged")) {
-            self.stamps().insert(last, file.stamp());
+            self.stamps.lock().insert(last, file.stamp());
         }
         Ok(file)
     }
@@ -265,18 +262,13 @@ impl<F: Files> SnapshotDir<F> {
         let thread = thread::Builder::new()
             .name("snapshot loader".to_string())
             .spawn(move || load(file, &file_name, cluster, &Store::new(), &progress))?;
-        *self.preload.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(Preload { name, thread });
+        *self.preload.lock() = Some(Preload { name, thread });
         Ok(())
     }
 
     /// Waits for a pending [`preload`](Self::preload), and returns its file name and result.
     pub(super) fn take_preloaded(&self) -> Option<(String, LoadResult)> {
-        let Preload { name, thread } = self
-            .preload
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()?;
+        let Preload { name, thread } = self.preload.lock().take()?;
         let loaded = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
         Some((name, loaded))
     }
@@ -305,7 +297,9 @@ impl<F: Files> SnapshotDir<F> {
 
     /// Deletes the active snapshots that end before `newest`.
     pub fn remove_older(&self, newest: LogId) -> io::Result<()> {
-        self.stamps().retain(|last, _| last.index >= newest.index);
+        self.stamps
+            .lock()
+            .retain(|last, _| last.index >= newest.index);
         for old in self.active()? {
             if old.index < newest.index {
                 self.files.remove(&active_name(old))?;

@@ -4,10 +4,11 @@
 //! the blocks that were being written.
 
 use super::{Files, LogFile};
+use parking_lot::{Mutex, MutexGuard};
 use raftwerk_core::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 /// The unit that a crash keeps or loses atomically.
 const SECTOR: usize = 16;
@@ -71,7 +72,7 @@ pub enum Crash {
 
 impl MemFiles {
     fn lock(&self) -> MutexGuard<'_, Disk> {
-        self.0.lock().expect("not poisoned")
+        self.0.lock()
     }
 
     /// Makes one operation fail, after `calls` successful ones.
@@ -93,9 +94,7 @@ impl MemFiles {
     /// The total size of all files.
     pub fn used(&self) -> u64 {
         let contents: Vec<_> = self.lock().visible.values().cloned().collect();
-        let length = |content: &Arc<Mutex<Content>>| {
-            content.lock().expect("not poisoned").visible.len() as u64
-        };
+        let length = |content: &Arc<Mutex<Content>>| content.lock().visible.len() as u64;
         contents.iter().map(length).sum()
     }
 
@@ -130,7 +129,7 @@ impl MemFiles {
         let disk = self.lock();
         let mut after = Disk::default();
         for (name, content) in disk.names_after(mode, &mut rng) {
-            let content = content.lock().expect("not poisoned");
+            let content = content.lock();
             let bytes = match mode {
                 Crash::Process => content.visible.clone(),
                 Crash::Lose => content.durable.clone(),
@@ -155,17 +154,13 @@ impl MemFiles {
 
     /// The visible bytes of a file.
     pub fn bytes(&self, name: &str) -> Vec<u8> {
-        self.lock().visible[name]
-            .lock()
-            .expect("not poisoned")
-            .visible
-            .clone()
+        self.lock().visible[name].lock().visible.clone()
     }
 
     /// Replaces the bytes of a file, durably.
     pub fn set_bytes(&self, name: &str, bytes: Vec<u8>) {
         let disk = self.lock();
-        let mut content = disk.visible[name].lock().expect("not poisoned");
+        let mut content = disk.visible[name].lock();
         content.durable.clone_from(&bytes);
         content.visible = bytes;
     }
@@ -314,7 +309,7 @@ impl Files for MemFiles {
 
 impl MemFile {
     fn content(&self) -> MutexGuard<'_, Content> {
-        self.content.lock().expect("not poisoned")
+        self.content.lock()
     }
 }
 

@@ -11,7 +11,8 @@ use crate::limits::{
 use crate::pace::{Capacity, Memory, wait_for_stall};
 use crate::rejections::Limit;
 use bytes::Bytes;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use parking_lot::Mutex;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -139,7 +140,7 @@ impl Unread {
     fn register(self) -> Arc<Unread> {
         let response = Arc::new(self);
         share::with(|share| {
-            let mut responses = share.unread.lock();
+            let mut responses = share.unread.0.lock();
             // Drop finished responses before the vector would grow.
             if responses.len() == responses.capacity() {
                 responses.retain(|other| other.strong_count() > 0);
@@ -153,12 +154,6 @@ impl Unread {
 /// The unread responses of one connection.
 #[derive(Default)]
 pub(super) struct UnreadResponses(Mutex<Vec<Weak<Unread>>>);
-
-impl UnreadResponses {
-    fn lock(&self) -> MutexGuard<'_, Vec<Weak<Unread>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Completes when the client has read nothing for so long that its HTTP stream or connection should
 /// be closed. The caller drops this future when the client makes progress.
@@ -194,7 +189,7 @@ fn is_under_pressure(capacity: &Capacity) -> bool {
 /// Whether any unread response of the current connection passes `test`.
 fn any_unread(test: impl Fn(&Unread) -> bool) -> bool {
     let matches = |weak: &Weak<Unread>| weak.upgrade().is_some_and(|response| test(&response));
-    share::with(|share| share.unread.lock().iter().any(matches)) == Some(true)
+    share::with(|share| share.unread.0.lock().iter().any(matches)) == Some(true)
 }
 
 fn has_unread_write() -> bool {

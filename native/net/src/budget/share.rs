@@ -8,8 +8,9 @@ use super::delivery::UnreadResponses;
 use super::{INBOUND, Pools};
 use crate::limits::HTTP2_PROBE_INTERVAL;
 use crate::pace::{self, Capacity, Shortage};
+use parking_lot::Mutex;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -83,7 +84,7 @@ pub(crate) fn is_blocking_requests() -> bool {
 /// Records that the client has sent something while [`is_blocking_requests`].
 pub(crate) fn record_input() {
     with(|share| {
-        let mut input = share.input.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut input = share.input.lock();
         let now = Instant::now();
         let recent = input.take().filter(|input| now - input.end < SILENCE);
         *input = Some(recent.map_or(now, |input| input.start)..now);
@@ -92,13 +93,7 @@ pub(crate) fn record_input() {
 
 /// How long the client has kept sending data or answering pings, or zero if it is silent now.
 pub(crate) fn responsive_for() -> Duration {
-    let input = with(|share| {
-        share
-            .input
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
-    });
+    let input = with(|share| share.input.lock().clone());
     let recent = input
         .flatten()
         .filter(|input| input.end.elapsed() < SILENCE);

@@ -8,11 +8,12 @@
 //! All addresses of a name are tried with staggered starts (Happy Eyeballs, RFC 8305), so that an
 //! unreachable IPv6 address does not delay IPv4. The address that worked is tried first next time.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -212,7 +213,7 @@ impl Resolver {
 
     /// Moves the addresses for which `is_worse` holds to the back of the host's list.
     fn demote(&self, host: &str, is_worse: impl Fn(&IpAddr) -> bool) {
-        if let Some(host) = self.lock().get_mut(host) {
+        if let Some(host) = self.hosts.lock().get_mut(host) {
             host.addresses.sort_by_key(is_worse);
         }
     }
@@ -221,11 +222,11 @@ impl Resolver {
     fn pin(&self, authority: &str) -> Option<CachePin> {
         let (host, _) = authority.rsplit_once(':')?;
         let is_name = authority.parse::<SocketAddr>().is_err();
-        is_name.then(|| entry(&mut self.lock(), host).pin.clone())
+        is_name.then(|| entry(&mut self.hosts.lock(), host).pin.clone())
     }
 
     fn cached(&self, host: &str) -> Vec<IpAddr> {
-        let hosts = self.lock();
+        let hosts = self.hosts.lock();
         hosts
             .get(host)
             .map_or_else(Vec::new, |host| host.addresses.clone())
@@ -236,7 +237,7 @@ impl Resolver {
         &'static self,
         host: &str,
     ) -> Result<watch::Receiver<Option<Lookup>>, ConnectError> {
-        let mut hosts = self.lock();
+        let mut hosts = self.hosts.lock();
         if let Some(running) = hosts.get(host).and_then(|host| host.running.clone()) {
             return Ok(running);
         }
@@ -261,7 +262,7 @@ impl Resolver {
 
     /// Caches a lookup's result. Known addresses keep their order, after any new ones.
     fn finish(&self, host: &str, found: Lookup) -> Lookup {
-        let mut hosts = self.lock();
+        let mut hosts = self.hosts.lock();
         let host = hosts.entry(host.to_string()).or_default();
         host.running = None;
         let mut addresses = found?;
@@ -273,10 +274,6 @@ impl Resolver {
         addresses.sort_by_key(|ip| host.addresses.iter().position(|cached| cached == ip));
         host.addresses.clone_from(&addresses);
         Ok(addresses)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Host>> {
-        self.hosts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -13,11 +13,12 @@ use crate::limits::{
 use crate::rejections::Limit;
 use bytes::{Buf, BufMut, BytesMut};
 use futures_util::future::{AbortHandle, AbortRegistration};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::mem;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 /// The initial flow control window of a connection and of each stream.
@@ -123,7 +124,7 @@ impl SharedStreams {
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Streams> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -5,7 +5,7 @@
 //! 5.2.2).
 
 use crate::limits::{HTTP2_UNREAD_BYTES_PER_CONNECTION, HTTP2_UNREAD_BYTES_SHARED};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// The sum of all shares.
 static TOTAL: Mutex<usize> = Mutex::new(0);
@@ -21,7 +21,7 @@ impl Share {
     pub fn resize(&mut self, bytes: usize) -> usize {
         let wanted = bytes.saturating_sub(HTTP2_UNREAD_BYTES_PER_CONNECTION);
         if wanted != self.0 {
-            let mut total = TOTAL.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut total = TOTAL.lock();
             let others = *total - self.0;
             // A connection may grow to three quarters of the memory that the other connections
             // leave, so that some always remains for the next one.

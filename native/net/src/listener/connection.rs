@@ -27,12 +27,13 @@ use hyper::service::{Service, service_fn};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::watch::EVENT_STREAM;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -255,7 +256,7 @@ pub async fn connection(
         }
     }
     // HTTP/1 has ended. Continue if it was upgraded, or if the client sent the HTTP/2 preface.
-    let upgrade = context.forwarding_upgrade().take();
+    let upgrade = context.forwarding_upgrade.lock().take();
     match (upgrade, protocols, http.into_parts()) {
         (Some(upgrade), Some(protocols), _) => protocols.serve_forwarded(upgrade).await,
         (None, protocols, Some(parts)) if is_http2 => {
@@ -268,12 +269,6 @@ pub async fn connection(
 }
 
 impl Context {
-    fn forwarding_upgrade(&self) -> MutexGuard<'_, Option<OnUpgrade>> {
-        self.forwarding_upgrade
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn serve_http2(
         &self,
         mut socket: Stream,
@@ -361,7 +356,7 @@ impl Context {
                        certificate if TLS is enabled. Nothing was done";
             ApiError::new(ErrorKind::NodesOnly, message).into_response()
         } else if opens_forwarding(&request) {
-            *self.forwarding_upgrade() = Some(hyper::upgrade::on(request));
+            *self.forwarding_upgrade.lock() = Some(hyper::upgrade::on(request));
             let upgrade = [
                 (header::CONNECTION, "upgrade"),
                 (header::UPGRADE, FORWARDING_PROTOCOL),

@@ -7,12 +7,13 @@
 use axum::body::{Body, Bytes};
 use bytes::{Buf, BytesMut};
 use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
 use socket2::SockRef;
 use std::future::poll_fn;
 use std::io;
 use std::net::Shutdown;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
@@ -42,10 +43,6 @@ struct ReadAhead {
 #[derive(Clone)]
 pub struct Hangup(Weak<Mutex<ReadAhead>>);
 
-fn lock(input: &Mutex<ReadAhead>) -> MutexGuard<'_, ReadAhead> {
-    input.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Input {
     pub fn new(stream: OwnedReadHalf) -> Input {
         let ahead = BytesMut::new();
@@ -62,7 +59,7 @@ impl Input {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let ReadAhead { stream, ahead } = &mut *lock(&self.0);
+        let ReadAhead { stream, ahead } = &mut *self.0.lock();
         if ahead.is_empty() {
             return Pin::new(stream).poll_read(context, buffer);
         }
@@ -83,7 +80,7 @@ impl Hangup {
     pub(crate) fn close(&self) {
         if let Some(input) = self.0.upgrade() {
             // It fails only if the connection has ended already.
-            let _ = SockRef::from(lock(&input).stream.as_ref()).shutdown(Shutdown::Both);
+            let _ = SockRef::from(input.lock().stream.as_ref()).shutdown(Shutdown::Both);
         }
     }
 
@@ -93,7 +90,7 @@ impl Hangup {
             let Some(input) = self.0.upgrade() else {
                 return Poll::Ready(());
             };
-            let ReadAhead { stream, ahead } = &mut *lock(&input);
+            let ReadAhead { stream, ahead } = &mut *input.lock();
             while ahead.len() < AHEAD_BYTES {
                 if let Ok(0) | Err(_) = ready!(pin!(stream.read_buf(ahead)).poll(context)) {
                     return Poll::Ready(());

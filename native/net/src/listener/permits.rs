@@ -20,9 +20,10 @@ use crate::limits::{CONNECTION_HEADROOM_BYTES, IDLE_CLOSED_AFTER, PERMIT_WAIT, W
 use crate::open_files::SocketLimits;
 use crate::pace::{Capacity, Memory};
 use crate::rejections::Limit;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -149,7 +150,7 @@ impl Permits {
     }
 
     fn try_acquire(self: &Arc<Self>) -> Option<ConnectionPermit> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let is_reserved = !self.has_free_client_permit(&mut table, Memory::current());
         if is_reserved && table.reserved_count >= self.max_reserved {
             return None;
@@ -184,7 +185,7 @@ impl Permits {
         let started_at = Instant::now();
         loop {
             {
-                let mut table = self.lock();
+                let mut table = self.table.lock();
                 if self.has_free_client_permit(&mut table, Memory::current()) {
                     let was_reserved = state.reserved.swap(false, Relaxed);
                     if was_reserved {
@@ -217,7 +218,7 @@ impl Permits {
         state: &Arc<ConnectionState>,
         kind: Endless,
     ) -> Option<StreamPermit> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         if state.stream_count.load(Relaxed) == 0
             && table.streaming_count >= self.max_clients + WATCHES
             && !Memory::current().is_plentiful()
@@ -259,10 +260,6 @@ impl Permits {
         table.allowance = affordable_count.min(WATCHES).max(kept_count);
         let extra_count = table.streaming_count.saturating_add(table.allowance);
         client_count < self.max_clients + extra_count.min(self.max_extra)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PermitTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -321,10 +318,7 @@ impl ConnectionState {
 
     /// Holds a WebSocket's permit until the connection closes.
     pub fn set_websocket_permit(&self, permit: Option<StreamPermit>) {
-        *self
-            .websocket
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = permit;
+        *self.websocket.lock() = permit;
     }
 
     /// Whether the connection can be evicted. A client that sends requests back to back is never
@@ -357,7 +351,7 @@ impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         // That permit refers to the state, so neither would ever be dropped.
         self.state.set_websocket_permit(None);
-        let mut table = self.permits.lock();
+        let mut table = self.permits.table.lock();
         table.open.remove(&self.state.id);
         if self.state.has_reserved_permit() {
             table.reserved_count -= 1;
@@ -369,7 +363,7 @@ impl Drop for ConnectionPermit {
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
-        let mut table = self.permits.lock();
+        let mut table = self.permits.table.lock();
         if self.state.stream_count.fetch_sub(1, Relaxed) == 1 {
             table.streaming_count -= 1;
         }
@@ -463,13 +457,13 @@ mod tests {
                 headroom,
                 ..Memory::default()
             };
-            permits.has_free_client_permit(&mut opened.lock(), memory)
+            permits.has_free_client_permit(&mut opened.table.lock(), memory)
         };
         assert!(is_free(2_000) && is_free(1));
-        assert_eq!(opened.lock().allowance, 990 + SPARE_CONNECTIONS);
+        assert_eq!(opened.table.lock().allowance, 990 + SPARE_CONNECTIONS);
         connections.truncate(500);
         assert!(is_free(1));
-        assert_eq!(opened.lock().allowance, 490 + SPARE_CONNECTIONS);
+        assert_eq!(opened.table.lock().allowance, 490 + SPARE_CONNECTIONS);
         connections.truncate(10);
         assert!(!is_free(0));
     }

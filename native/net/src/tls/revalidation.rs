@@ -6,8 +6,9 @@
 use super::Configs;
 use super::expiry::{Validity, now};
 use crate::listener::Hangup;
+use parking_lot::Mutex;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio_rustls::rustls::Error;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
@@ -40,7 +41,7 @@ impl CertifiedConnections {
             tracked.configs.verify(&tracked.chain, tracked.is_node)?;
         }
         let expiry = tracked.next_expiry(now);
-        self.lock().push((tracked, expiry));
+        self.0.lock().push((tracked, expiry));
         Ok(())
     }
 
@@ -49,7 +50,7 @@ impl CertifiedConnections {
         let now = now();
         let mut closed = Vec::new();
         // Take the list, so that handshakes do not wait for the checks.
-        let mut connections = std::mem::take(&mut *self.lock());
+        let mut connections = std::mem::take(&mut *self.0.lock());
         connections.retain(|(tracked, _)| tracked.connection.is_open());
         connections.retain_mut(|(tracked, expiry)| {
             // Skip the check if nothing has expired and the files were not reloaded since the last
@@ -66,12 +67,8 @@ impl CertifiedConnections {
             *expiry = tracked.next_expiry(now);
             true
         });
-        self.lock().append(&mut connections);
+        self.0.lock().append(&mut connections);
         closed
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<(CertifiedConnection, i64)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

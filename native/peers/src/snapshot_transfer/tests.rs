@@ -308,11 +308,11 @@ async fn finished_transfers_are_forgotten_and_running_ones_stay() {
     for member in 3..20 {
         transfers.start(MAIN, ReplicaId(member), lane(), meta.clone(), paths.clone());
         let key = (MAIN, NodeId(member));
-        lock(&transfers.transfers)[&key].task.abort();
-        while !lock(&transfers.transfers)[&key].task.is_finished() {
+        transfers.transfers.lock()[&key].task.abort();
+        while !transfers.transfers.lock()[&key].task.is_finished() {
             tokio::task::yield_now().await;
         }
     }
-    let remaining = Vec::from_iter(lock(&transfers.transfers).keys().map(|(_, to)| to.0));
+    let remaining = Vec::from_iter(transfers.transfers.lock().keys().map(|(_, to)| to.0));
     assert_eq!(remaining, [2, 19]);
 }

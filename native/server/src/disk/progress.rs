@@ -1,7 +1,7 @@
 //! Logs the progress of slow startup phases. A phase that takes less than a second logs nothing.
 
+use parking_lot::Mutex;
 use raftwerk_disk::Progress;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tracing::{Span, info};
 
@@ -15,7 +15,7 @@ pub fn logged(phase: &'static str, first: u64, unit: &'static str) -> Progress {
     let span = Span::current();
     Progress::new(move |done, total| {
         let [done, total] = [done, total].map(|count| count.saturating_sub(first));
-        let mut throttle = throttle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut throttle = throttle.lock();
         let elapsed = started.elapsed();
         if let Some(percent) = throttle.percent(elapsed, done, total) {
             info!(parent: &span, "{phase}: {percent}% of {total} {unit} after {elapsed:.1?}");

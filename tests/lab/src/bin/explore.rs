@@ -8,6 +8,7 @@
 use anyhow::{Error, Result, bail};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, value_parser};
+use parking_lot::Mutex;
 use raftwerk_lab::explore::{
     Order, Progress, Report, Scope, Validation, broken_scopes, explore, scopes,
 };
@@ -16,7 +17,6 @@ use std::io::{IsTerminal, Write};
 use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -161,15 +161,13 @@ fn search_all(options: &Options, scopes: &[Scope]) -> Vec<SearchRun> {
                 while let Some(scope) = scopes.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let run = search(scope, options.max_states());
                     println!("{}", result_line(&run));
-                    let mut done = done.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+                    let mut done = done.lock();
                     done.push(run);
                 }
             });
         }
     });
-    let mut done = done
-        .into_inner()
-        .unwrap_or_else(|poisoned| poisoned.into_inner());
+    let mut done = done.into_inner();
     let position = |run: &SearchRun| {
         let is_same_scope = |scope: &Scope| scope.name == run.scope;
         scopes.iter().position(is_same_scope)

@@ -10,6 +10,7 @@ use crate::profiles::{GROUP_PROFILES, Profile};
 use crate::runner::check_title;
 use anyhow::anyhow;
 use clap::{Args, Parser, value_parser};
+use parking_lot::Mutex;
 use raftwerk_sim::{URL_FRAGMENT, statements};
 use search::Outcome;
 use serde_json::{Value, json};
@@ -18,7 +19,6 @@ use std::io::{IsTerminal, Write};
 use std::num::NonZeroUsize;
 use std::panic::catch_unwind;
 use std::process::ExitCode;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// How many seeds of each profile `--check` runs without a mutant.
@@ -286,9 +286,7 @@ fn parallel_map<T: Sync, R: Send>(
             && let Some(item) = items.get(index)
         {
             let result = task(item, &|seed| progress(index, seed));
-            let mut results = results
-                .lock()
-                .unwrap_or_else(|poisoned| poisoned.into_inner());
+            let mut results = results.lock();
             results.insert(index, result);
         }
     };
@@ -300,8 +298,6 @@ fn parallel_map<T: Sync, R: Send>(
     if terminal {
         eprintln!();
     }
-    let results = results
-        .into_inner()
-        .unwrap_or_else(|poisoned| poisoned.into_inner());
+    let results = results.into_inner();
     results.into_values().collect()
 }

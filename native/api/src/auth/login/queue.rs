@@ -1,13 +1,14 @@
 //! A fair queue for password hashing, round-robin by address and then by user. A client that keeps
 //! failing delays others by only a hash or two, however many connections it uses.
 
+use parking_lot::Mutex;
 use raftwerk_net::grpc::deadline;
 use raftwerk_net::rejections::Limit;
 use raftwerk_wire::access::AccessError;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::IpAddr;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
@@ -88,7 +89,7 @@ impl<K: Eq + Hash> KeyedQueues<K> {
         permits: usize,
         max_waiters: usize,
     ) -> Result<Arc<Semaphore>, AccessError> {
-        let mut queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queues = self.0.lock();
         // Before the map has to grow, remove the semaphores that nobody uses any more.
         if queues.len() == queues.capacity() {
             queues.retain(|_, semaphore| semaphore.strong_count() > 0);
@@ -123,12 +124,12 @@ mod tests {
                     .acquire(from, &name)
                     .await
                     .expect("the queue has capacity");
-                order.lock().expect("not poisoned").push(number);
+                order.lock().push(number);
                 tokio::task::yield_now().await;
             }
         };
         join_all(logins.iter().enumerate().map(log_in)).await;
-        order.lock().expect("not poisoned").clone()
+        order.lock().clone()
     }
 
     #[tokio::test]
@@ -160,6 +161,6 @@ mod tests {
         let _held = join(0).unwrap();
         assert!((1..1_000).all(|key| join(key).is_ok()));
         assert!(join(0).is_err());
-        assert!(queues.0.lock().unwrap().len() < 100);
+        assert!(queues.0.lock().len() < 100);
     }
 }

@@ -132,9 +132,9 @@ fn full_cache_drops_only_expired_credentials() {
     let authenticator = Authenticator::new(None);
     authenticator.cache_insert("old".to_string(), Caller::Anonymous);
     let expired = (1..CACHE_CAPACITY).map(|key| (key.to_string(), (Caller::Anonymous, 0)));
-    authenticator.lock().extend(expired);
+    authenticator.accepted.lock().extend(expired);
     authenticator.cache_insert("new".to_string(), Caller::Anonymous);
-    let accepted = authenticator.lock();
+    let accepted = authenticator.accepted.lock();
     assert!(accepted.len() == 2 && accepted.contains_key("old") && accepted.contains_key("new"));
 }
 
@@ -147,5 +147,5 @@ fn repeated_wrong_password_outlasts_many_single_ones() {
         authenticator.remember_rejected((time.to_string(), 1), time);
         assert!(authenticator.was_rejected(&repeated, time));
     }
-    assert!(authenticator.rejected.lock().unwrap().len() <= CACHE_CAPACITY);
+    assert!(authenticator.rejected.lock().len() <= CACHE_CAPACITY);
 }

@@ -7,6 +7,7 @@ use crate::service::users::Users;
 use axum::body::Body;
 use axum::http::Request;
 use futures_util::future::join;
+use parking_lot::{Mutex, MutexGuard};
 use raftwerk_channels::history::Timestamp;
 use raftwerk_channels::stats::usage::Usage;
 use raftwerk_channels::stats::{GroupSample, History, Sample};
@@ -14,8 +15,8 @@ use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -55,11 +56,11 @@ impl Sampler {
     }
 
     pub(super) fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 
     pub(super) fn usage(&self) -> Usage {
-        *self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.usage.lock()
     }
 
     /// Measures disk and memory usage. It runs separately from sampling, because a disk may hang.
@@ -67,7 +68,7 @@ impl Sampler {
         loop {
             let data = self.data.clone();
             if let Ok(usage) = spawn_blocking(move || Usage::measure(&data)).await {
-                *self.usage.lock().unwrap_or_else(PoisonError::into_inner) = usage;
+                *self.usage.lock() = usage;
             }
             sleep(USAGE_INTERVAL).await;
         }

@@ -10,6 +10,7 @@ use crate::service::messages::ForwardedOperation;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
+use parking_lot::Mutex;
 use raftwerk_channels::clock;
 use raftwerk_channels::node::{NodeHandle, NodeInput};
 use raftwerk_core::{Span, Time};
@@ -25,7 +26,7 @@ use raftwerk_wire::problem::ErrorKind;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -142,7 +143,7 @@ impl Pins {
 
     /// Pauses writes, unless they are already paused.
     fn pause(&self, id: u64) {
-        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pause = self.pause.lock();
         if pause.expiry <= clock::now() {
             pause.backup_id = id;
             pause.expiry = clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64);
@@ -152,7 +153,7 @@ impl Pins {
 
     /// Resumes writes, if backup `id` has paused them.
     fn resume(&self, id: u64) {
-        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pause = self.pause.lock();
         if pause.backup_id == id {
             // An expiry in the past ends the pause.
             pause.expiry = Time(0);
@@ -162,7 +163,7 @@ impl Pins {
 
     /// Registers backup `id` if it is new. A task releases it once it has expired.
     fn register(self: &Arc<Self>, id: u64) -> Result<(), ApiError> {
-        let mut backups = self.backups();
+        let mut backups = self.backups.lock();
         if backups.contains_key(&id) {
             return Ok(());
         }
@@ -196,7 +197,7 @@ impl Pins {
 
     fn release(&self, id: u64) {
         self.resume(id);
-        let released = self.backups().remove(&id);
+        let released = self.backups.lock().remove(&id);
         // Freeing data that only the copies reference can be slow.
         background::run(|| drop(released));
     }
@@ -214,14 +215,11 @@ impl Pins {
     }
 
     fn with_backup<T>(&self, id: u64, work: impl FnOnce(&mut Backup) -> T) -> Result<T, ApiError> {
-        self.backups()
+        self.backups
+            .lock()
             .get_mut(&id)
             .map(work)
             .ok_or_else(released_error)
-    }
-
-    fn backups(&self) -> MutexGuard<'_, BTreeMap<u64, Backup>> {
-        self.backups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

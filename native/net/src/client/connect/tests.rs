@@ -71,7 +71,7 @@ async fn names_of_removed_peers_do_not_evict_a_permanent_one() {
         assert!(resolver.connect(&removed, TIMEOUTS).await.is_ok());
         listener.accept().await.unwrap();
     }
-    assert!(resolver.lock().len() <= MAX_CACHED_NAMES);
+    assert!(resolver.hosts.lock().len() <= MAX_CACHED_NAMES);
     assert_eq!(resolver.cached("permanent"), [loopback(1)]);
 }
 
