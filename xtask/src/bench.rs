@@ -23,6 +23,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use procfs_core::{CpuInfo, ExplicitSystemInfo, FromRead, FromReadSI, KernelStats};
 use serde_json::{Value, json};
 
 use crate::chart::{Axis, Chart, Panel, Series, grouped};
@@ -236,13 +237,17 @@ pub fn run_for_json(command: &mut Command) -> Result<Value> {
 /// Measures the number of busy cores over one second, or returns 0 without `/proc/stat`. The
 /// system's load average would still include the last build for minutes.
 fn count_busy_cores() -> f64 {
+    let system = ExplicitSystemInfo {
+        boot_time_secs: 0,
+        ticks_per_second: 100,
+        page_size: 4096,
+        is_little_endian: true,
+    };
     let busy_ticks = || {
-        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        // User, nice and system time, in hundredths of a second.
-        let ticks = stat.split_whitespace().skip(1).take(3);
-        ticks
-            .filter_map(|ticks| ticks.parse::<u64>().ok())
-            .sum::<u64>()
+        let stat = KernelStats::from_file("/proc/stat", &system);
+        stat.map_or(0, |stat| {
+            stat.total.user + stat.total.nice + stat.total.system
+        })
     };
     let before = busy_ticks();
     std::thread::sleep(Duration::from_secs(1));
@@ -252,9 +257,11 @@ fn count_busy_cores() -> f64 {
 /// Describes the host and the commit, as JSON.
 fn describe_machine(load: f64) -> Value {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let name = cpu.lines().find_map(|line| line.strip_prefix("model name"));
-    let name = name.map_or("unknown CPU", |line| line.trim_matches([' ', '\t', ':']));
+    let cpu = CpuInfo::from_file("/proc/cpuinfo").ok();
+    let name = cpu
+        .as_ref()
+        .and_then(|cpu| cpu.model_name(0))
+        .unwrap_or("unknown CPU");
     json!({
         "cores": cores,
         "cpu": name,

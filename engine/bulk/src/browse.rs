@@ -1,8 +1,9 @@
 //! Lists the sizes and revisions of keys. Unlike a scan, it skips keys that the user may not read.
 
-use crate::requests::{decode, decode_bytes, percent_encode, send};
+use crate::requests::{decode, decode_bytes, send};
 use crate::transport::Meter;
 use crate::{Bytes, Error, MAX_KEYS, Phase, Request, Transport};
+use raftwerk_wire::encoding::percent_encode;
 use serde::Deserialize;
 
 const PAGE_KEYS: usize = 1_000;

@@ -1,6 +1,5 @@
 //! The export format, which `docs/use/files.md` describes.
 
-mod encoding;
 mod parser;
 mod reader;
 

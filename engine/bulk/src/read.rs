@@ -1,10 +1,11 @@
 //! Reads all keys with a prefix, or a given set of keys.
 
-use crate::requests::{self, decode, decode_bytes, percent_encode, probe, send};
+use crate::requests::{self, decode, decode_bytes, probe, send};
 use crate::transport::Meter;
 use crate::{Access, Bytes, Error, MAX_KEYS, Phase, Request, Transport, check_size, common_prefix};
 use raftwerk_kv::MAX_OPERATIONS;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
+use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::problem::ErrorKind::{
     AcrossRanges, Compacted, Denied, FutureRevision, NoSuchRange, Timeout, UriTooLong, WrongRange,
 };

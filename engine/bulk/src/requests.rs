@@ -24,10 +24,6 @@ pub fn decode_bytes(text: &str, base64: Option<&str>) -> Result<Bytes, Error> {
     }
 }
 
-pub fn percent_encode(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("%{byte:02X}")).collect()
-}
-
 pub fn get(key: &[u8]) -> Step {
     Step::Get {
         key: String::new(),

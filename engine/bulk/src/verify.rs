@@ -7,11 +7,12 @@
 use crate::concurrent::{Search, Written};
 use crate::escape::quoted_list;
 use crate::read::{self, Found};
-use crate::requests::{decode, percent_encode};
+use crate::requests::decode;
 use crate::text::t;
 use crate::transport::Meter;
 use crate::{Bytes, Error, Kind, Outcome, Phase, Plan, Request, Selection, Transport};
 use raftwerk_wire::client::RangeRevision;
+use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use serde::Deserialize;

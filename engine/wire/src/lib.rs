@@ -18,6 +18,7 @@
 //! | `frame`    | two nodes, over WebSocket                            |
 //! | `ids`      | all crates: the IDs of nodes, groups and replicas    |
 //! | `newer`    | a node and what a newer version of it wrote          |
+//! | `encoding` | users' files or URLs, and any crate                  |
 //! | `entries`  | a node and its log: are entries intact and readable? |
 //! | `ranges`   | all nodes: the map of ranges, and its rules          |
 //! | `record`   | a node and its own log file                          |
@@ -27,6 +28,7 @@
 
 pub mod access;
 pub mod client;
+pub mod encoding;
 pub mod entries;
 mod event_json;
 pub mod explain;

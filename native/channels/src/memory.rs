@@ -4,6 +4,8 @@
 //! memory, so the node accepts data again once the data has shrunk, even if resident memory has
 //! not.
 
+use procfs_core::FromRead;
+use procfs_core::process::StatM;
 use std::path::Path;
 
 /// The percentage of the limit at which a node warns that it is nearly full.
@@ -133,12 +135,13 @@ fn system_limit(root: &Path) -> Option<u64> {
 /// Resident memory of this process, in bytes. Only Linux has this file.
 #[must_use]
 pub fn resident_memory() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    kibibytes(&status, "VmRSS:")
+    let pages = StatM::from_file("/proc/self/statm").ok()?.resident;
+    Some(pages * rustix::param::page_size() as u64)
 }
 
-/// Parses a line such as `VmRSS: 1024 kB`, and returns the size in bytes.
-pub(crate) fn kibibytes(text: &str, name: &str) -> Option<u64> {
+/// Parses a line such as `MemTotal: 1024 kB`, and returns the size in bytes. The parser of
+/// `procfs_core` would reject a sandbox's file, which lacks other lines.
+fn kibibytes(text: &str, name: &str) -> Option<u64> {
     let (_, rest) = text.split_once(name)?;
     let kibibytes: u64 = rest.split_whitespace().next()?.parse().ok()?;
     Some(kibibytes << 10)

@@ -10,6 +10,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use procfs_core::FromRead;
+use procfs_core::process::{Stat, Status};
 use raftwerk_launcher::{Cluster as Nodes, Port};
 
 use super::Run;
@@ -17,14 +19,14 @@ use super::tls::Certificates;
 use crate::setup::{self, etcd_program};
 use crate::workspace::{Workspace, run_checked};
 
-/// Field numbers in `/proc/PID/stat`: the user time of a process, and of its terminated children.
-const UTIME_FIELD: usize = 14;
-const CUTIME_FIELD: usize = 16;
+/// The unit of the times in `/proc/PID/stat`.
+const TICK_MICROS: f64 = 10_000.0;
 
-// Memory fields of `/proc/PID/status`.
-pub const RESIDENT: &str = "VmRSS:";
-pub const PEAK_RESIDENT: &str = "VmHWM:";
-pub const RESIDENT_WITHOUT_FILES: &str = "RssAnon:";
+/// Selects a size in KiB.
+pub type MemoryField = fn(&Status) -> Option<u64>;
+pub const RESIDENT: MemoryField = |status| status.vmrss;
+pub const PEAK_RESIDENT: MemoryField = |status| status.vmhwm;
+pub const RESIDENT_WITHOUT_FILES: MemoryField = |status| status.rssanon;
 
 /// The system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -198,13 +200,10 @@ impl Cluster {
         self.nodes.pid(index as u64 + 1)
     }
 
-    /// The largest value of a `/proc/PID/status` field among the nodes, in MiB.
-    pub fn memory_mib(&self, name: &str) -> Result<f64> {
+    /// The largest value of a memory field among the nodes, in MiB.
+    pub fn memory_mib(&self, field: MemoryField) -> Result<f64> {
         self.nodes.ids().into_iter().try_fold(0.0_f64, |max, id| {
-            let status = fs::read_to_string(format!("/proc/{}/status", self.nodes.pid(id)))?;
-            let mut words = status.split_whitespace().skip_while(|word| *word != name);
-            let kib: f64 = words.nth(1).context("the node has exited")?.parse()?;
-            Ok(max.max(kib / 1024.0))
+            Ok(max.max(memory_bytes(self.nodes.pid(id), field)? / 1_048_576.0))
         })
     }
 
@@ -328,21 +327,18 @@ pub fn request_with_timeout(
 
 /// The CPU time of a process, in microseconds.
 pub fn process_cpu_micros(pid: u32) -> Result<f64> {
-    cpu_micros(pid, UTIME_FIELD)
+    let stat = Stat::from_file(format!("/proc/{pid}/stat"))?;
+    Ok((stat.utime + stat.stime) as f64 * TICK_MICROS)
 }
 
 /// The CPU time of this process's terminated children, in microseconds.
 pub fn children_cpu_micros() -> Result<f64> {
-    cpu_micros(std::process::id(), CUTIME_FIELD)
+    let stat = Stat::from_file("/proc/self/stat")?;
+    Ok((stat.cutime + stat.cstime) as f64 * TICK_MICROS)
 }
 
-/// Adds the user time in `field` of `/proc/PID/stat` to the system time in the next field, and
-/// returns microseconds.
-fn cpu_micros(pid: u32, field: usize) -> Result<f64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The second field is the command name in parentheses, and may contain spaces.
-    let (_, from_third) = stat.rsplit_once(") ").context("malformed stat file")?;
-    let ticks = from_third.split(' ').skip(field - 3).take(2);
-    // A clock tick is 10,000 microseconds.
-    ticks.map(|ticks| Ok(ticks.parse::<f64>()? * 1e4)).sum()
+/// A memory field of a process, in bytes.
+pub fn memory_bytes(pid: u32, field: MemoryField) -> Result<f64> {
+    let status = Status::from_file(format!("/proc/{pid}/status"))?;
+    Ok(1024.0 * field(&status).context("the node has exited")? as f64)
 }

@@ -1,34 +1,34 @@
-//! Extracts links and heading anchors from the subset of Markdown that this repository uses.
+//! Extracts links and heading anchors from Markdown.
 
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 use std::collections::BTreeSet;
 
-/// The page without its fenced code blocks.
-pub fn prose(page: &str) -> String {
-    let mut in_block = false;
-    let lines = page.lines().filter(|line| {
-        let is_fence = line.trim_start().starts_with("```");
-        in_block ^= is_fence;
-        !is_fence && !in_block
-    });
-    lines.collect::<Vec<_>>().join("\n")
+fn parse(page: &str) -> Parser<'_> {
+    Parser::new_ext(page, Options::ENABLE_TABLES)
 }
 
-/// The targets of inline links, images and link definitions.
-pub fn links(page: &str) -> Vec<String> {
-    let mut links = Vec::new();
-    // Code spans end with their paragraph, so a stray backtick cannot hide the rest of the page.
-    for paragraph in prose(page).split("\n\n") {
-        // Drop inline code, which is every second segment between backticks.
-        let text: String = paragraph.split('`').step_by(2).collect();
-        // A link is either inline, `[text](target)`, or a definition, `[label]: target`.
-        let defined = text
-            .lines()
-            .filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));
-        for rest in text.split("](").skip(1).chain(defined) {
-            links.extend(rest.split([')', ' ']).next().map(String::from));
+/// The page without its code blocks.
+pub fn prose(page: &str) -> String {
+    let mut prose = String::new();
+    let mut start = 0;
+    for (event, span) in parse(page).into_offset_iter() {
+        if let Event::Start(Tag::CodeBlock(_)) = event {
+            prose += &page[start..span.start];
+            start = span.end;
         }
     }
-    links
+    prose + &page[start..]
+}
+
+/// The targets of links and images.
+pub fn links(page: &str) -> Vec<String> {
+    let target = |event| match event {
+        Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
+            Some(dest_url.into_string())
+        }
+        _ => None,
+    };
+    parse(page).filter_map(target).collect()
 }
 
 /// The anchor of the first heading with this title.
@@ -41,11 +41,16 @@ pub fn slug(title: &str) -> String {
 /// The anchors that GitHub generates for the page's headings.
 pub fn anchors(page: &str) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
-    for line in prose(page).lines().filter(|line| line.starts_with('#')) {
-        let Some(title) = line.trim_start_matches('#').strip_prefix(' ') else {
-            continue;
-        };
-        let slug = slug(title);
+    let mut events = parse(page);
+    while events.any(|event| matches!(event, Event::Start(Tag::Heading { .. }))) {
+        let heading = events
+            .by_ref()
+            .take_while(|event| !matches!(event, Event::End(TagEnd::Heading(_))));
+        let words = heading.filter_map(|event| match event {
+            Event::Text(text) | Event::Code(text) => Some(text.into_string()),
+            _ => None,
+        });
+        let slug = slug(&words.collect::<String>());
         let mut anchor = slug.clone();
         let mut repeats = 0;
         while !anchors.insert(anchor) {
@@ -62,7 +67,7 @@ mod tests {
 
     #[test]
     fn links_in_code_are_ignored() {
-        let page = "[`a`](a.md) `[b](b.md)` stray `\n\n  ```sh\n[c](c.md)\n  ```\n![d\nd](d.png \"D\")\n[e]: e.md#x";
+        let page = "[`a`](a.md) `[b](b.md)` stray `\n\n  ```sh\n[c](c.md)\n  ```\n![d\nd](d.png \"D\") [e]\n\n[e]: e.md#x";
         assert_eq!(links(page), ["a.md", "d.png", "e.md#x"]);
     }
 

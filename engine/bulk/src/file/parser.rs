@@ -1,6 +1,5 @@
 //! Parses the exports of Raftwerk, etcd and Consul.
 
-use super::encoding;
 use super::reader::Reader;
 use crate::destination::join_key;
 use crate::escape::quoted;
@@ -9,6 +8,7 @@ use crate::transport::Meter;
 use crate::{Bytes, Document, Error, Format, Phase, Transport, check_size, unescape_key};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_kv::Limits;
+use raftwerk_wire::encoding::decode_text;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +60,10 @@ struct Parser<'a, T> {
 /// The file is invalid or too large.
 pub async fn parse(transport: &impl Transport, file: &[u8]) -> Result<Document, Error> {
     check_size(0, file.len())?;
-    let text = encoding::decode(transport, file).await?;
+    let text = decode_text(file).map_err(|err| Error::File {
+        line: super::reader::line_after(err.valid_text.as_bytes()),
+        cause: t!("file.encoding").into(),
+    })?;
     let mut parser = Parser {
         reader: Reader::new(text.trim_start_matches('\u{feff}')),
         meter: Meter::new(transport, Phase::Parsing, None),

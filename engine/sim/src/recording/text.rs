@@ -2,19 +2,9 @@
 
 /// Decodes UTF-8 or UTF-16. Returns `None` for anything else.
 pub fn decode(bytes: &[u8]) -> Option<String> {
-    let utf16 = |order: fn([u8; 2]) -> u16| {
-        let pairs = bytes[2..].chunks(2);
-        let units = pairs.map(|pair| pair.try_into().map(order).ok());
-        String::from_utf16(&units.collect::<Option<Vec<u16>>>()?).ok()
-    };
-    match bytes {
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-        _ => {
-            let without_bom = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-            String::from_utf8(without_bom.to_vec()).ok()
-        }
-    }
+    raftwerk_wire::encoding::decode_text(bytes)
+        .ok()
+        .map(String::from)
 }
 
 /// Strips a surrounding Markdown code fence.

@@ -150,20 +150,6 @@ pub fn key(path: &str) -> Result<Vec<u8>, ApiError> {
     })
 }
 
-/// Percent-encodes bytes for any part of a URL.
-#[must_use]
-pub fn encode(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    for &byte in bytes {
-        if byte.is_ascii_alphanumeric() || b"-_~".contains(&byte) {
-            text.push(char::from(byte));
-        } else {
-            text.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    text
-}
-
 /// Parses the `next` parameter.
 ///
 /// # Errors
@@ -207,7 +193,7 @@ mod tests {
     proptest! {
         #[test]
         fn encoding_round_trips(bytes: Vec<u8>) {
-            prop_assert_eq!(decode(&encode(&bytes)), Some(bytes));
+            prop_assert_eq!(decode(&raftwerk_wire::encoding::percent_encode(&bytes)), Some(bytes));
         }
 
         #[test]

@@ -141,7 +141,7 @@ fn watches_refused() -> HealthProblem {
 }
 
 fn unmeasured() -> HealthProblem {
-    let message = "it cannot read /proc/self/status, so its memory limit is not enforced";
+    let message = "it cannot read /proc/self/statm, so its memory limit is not enforced";
     let remedy = "Check its open file limit, and that /proc is mounted.";
     Severity::Warning.problem("memory_unmeasured", message, remedy)
 }

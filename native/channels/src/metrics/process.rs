@@ -2,18 +2,17 @@
 //! report is left out.
 
 use super::text::gauge;
-use crate::memory::{kibibytes, resident_memory};
+use crate::memory::resident_memory;
+use procfs_core::process::Stat;
+use procfs_core::{ExplicitSystemInfo, FromRead, FromReadSI, KernelStats};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Registry;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
-use std::fs::{read_dir, read_to_string};
+use std::fs::read_dir;
 
 /// The unit of the times in `/proc/PID/stat`, which Linux calls `USER_HZ`.
 const TICKS_PER_SECOND: u64 = 100;
-
-/// The position of `starttime` in `/proc/PID/stat`, among the fields after the program's name.
-const START_TIME_FIELD: usize = 19;
 
 /// Registers the current values.
 pub(super) fn register(registry: &mut Registry) {
@@ -22,9 +21,9 @@ pub(super) fn register(registry: &mut Registry) {
     let cpu_seconds = ConstCounter::new(cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9);
     process.register("cpu_seconds", "User and system CPU time", cpu_seconds);
 
-    let read = |path: &str| read_to_string(path).unwrap_or_default();
-    let virtual_memory = kibibytes(&read("/proc/self/status"), "VmSize:");
-    let started = start_time(&read("/proc/self/stat"), &read("/proc/stat"));
+    let stat = Stat::from_file("/proc/self/stat").ok();
+    let virtual_memory = stat.as_ref().map(|stat| stat.vsize);
+    let started = stat.as_ref().and_then(start_time);
     let open_files = read_dir("/proc/self/fd").map(|files| files.count() as u64);
     #[rustfmt::skip]
     let gauges = [
@@ -41,31 +40,30 @@ pub(super) fn register(registry: &mut Registry) {
     }
 }
 
-/// A process's start in seconds since the Unix epoch, from `/proc/PID/stat` and `/proc/stat`.
-fn start_time(process_stat: &str, system_stat: &str) -> Option<u64> {
-    // The program's name is in parentheses, and may itself contain spaces and parentheses.
-    let (_, fields) = process_stat.rsplit_once(')')?;
-    let ticks_since_boot: u64 = fields
-        .split_whitespace()
-        .nth(START_TIME_FIELD)?
-        .parse()
-        .ok()?;
-    let boot_time = system_stat
-        .lines()
-        .find_map(|line| line.strip_prefix("btime "))?;
-    Some(boot_time.parse::<u64>().ok()? + ticks_since_boot / TICKS_PER_SECOND)
+/// A process's start in seconds since the Unix epoch.
+fn start_time(process: &Stat) -> Option<u64> {
+    let system = ExplicitSystemInfo {
+        boot_time_secs: 0,
+        ticks_per_second: TICKS_PER_SECOND,
+        page_size: rustix::param::page_size() as u64,
+        is_little_endian: cfg!(target_endian = "little"),
+    };
+    let boot_time = KernelStats::from_file("/proc/stat", &system).ok()?.btime;
+    Some(boot_time + process.starttime / TICKS_PER_SECOND)
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+    use std::time::UNIX_EPOCH;
 
     #[test]
-    fn start_time_adds_ticks_to_boot_time() {
-        let process = "7 (a) b) S 1 7 7 0 -1 4194304 90 0 0 0 3 4 0 0 20 0 1 0 2550 8192 300";
-        let system = "cpu 1 2 3\nbtime 1700000000\nprocesses 9\n";
-        assert_eq!(start_time(process, system), Some(1_700_000_025));
-        assert_eq!(start_time("", system), None);
-        assert_eq!(start_time(process, ""), None);
+    fn this_process_started_within_the_last_day() {
+        let started = start_time(&Stat::from_file("/proc/self/stat").unwrap()).unwrap();
+        let now = UNIX_EPOCH.elapsed().unwrap().as_secs();
+        assert!(
+            (now - 86_400..=now).contains(&started),
+            "{started} at {now}"
+        );
     }
 }

@@ -548,18 +548,5 @@ pub fn invalid_response(message: impl Display) -> Failure {
     }
 }
 
-/// Percent-encodes a key or prefix for a URL.
-pub fn percent_encode(bytes: &[u8]) -> String {
-    let mut encoded = String::with_capacity(bytes.len());
-    for byte in bytes {
-        if byte.is_ascii_alphanumeric() || b"-_~".contains(byte) {
-            encoded.push(char::from(*byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
-}
-
 #[cfg(test)]
 mod tests;

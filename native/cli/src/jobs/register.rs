@@ -6,7 +6,7 @@
 use crate::base::output::{Failure, Output, emit, print_stderr};
 use crate::base::terminal;
 use crate::client::ClientFlags;
-use crate::client::endpoints::{Endpoints, percent_encode};
+use crate::client::endpoints::Endpoints;
 use crate::jobs::lease::LeaseKeeper;
 use crate::jobs::lock::{Job, Signals, not_run, wrapper};
 use anyhow::{anyhow, bail};
@@ -17,6 +17,7 @@ use raftwerk_api::dns::{DOMAIN, RECORD_BYTES, key_of};
 use raftwerk_disk::identity::generate_id;
 use raftwerk_peers::seeds;
 use raftwerk_server::options::units;
+use raftwerk_wire::encoding::percent_encode;
 use serde_json::json;
 use std::cell::RefCell;
 use std::ffi::OsString;

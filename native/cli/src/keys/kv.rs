@@ -12,7 +12,7 @@ use crate::base::encoding::{
     base64_if_binary, bytes, decode_json_bytes, escape_bytes, shell_quote,
 };
 use crate::base::output::{Failure, Output};
-use crate::client::endpoints::{Endpoints, invalid_response, parse_json, percent_encode};
+use crate::client::endpoints::{Endpoints, invalid_response, parse_json};
 use crate::client::{ClientFlags, read_mode};
 use clap::Args;
 use hyper::body::Bytes;
@@ -22,6 +22,7 @@ use raftwerk_net::client::Response;
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_NODE, HEADER_REVISION, HEADER_TERM, ReadMode, WriteResult,
 };
+use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::ffi::OsString;

@@ -14,6 +14,7 @@ use crate::rejections::Limit;
 use crate::request_body::Upload;
 use bytes::{Buf, Bytes};
 use futures_util::{StreamExt, stream};
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
@@ -222,9 +223,7 @@ async fn send_large(
 
 /// Percent-encodes a message for the `grpc-message` trailer.
 fn escaped(text: &str) -> String {
-    let escape = |byte| match byte {
-        b' '..=b'~' if byte != b'%' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().take(MAX_ERROR_BYTES).map(escape).collect()
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    let bytes = &text.as_bytes()[..text.len().min(MAX_ERROR_BYTES)];
+    percent_encode(bytes, ESCAPED).to_string()
 }

@@ -2,8 +2,8 @@
 
 use crate::common::{Cluster, problem};
 use raftwerk_api::encoding::bytes::decode_field;
-use raftwerk_api::http::query::encode;
 use raftwerk_wire::client::{Item, ListPage};
+use raftwerk_wire::encoding::percent_encode;
 
 const KEYS: [&[u8]; 9] = [
     b"\0",
@@ -45,14 +45,15 @@ async fn pages(cluster: &Cluster, node: u64, next: impl Fn(&ListPage) -> String)
 async fn pagination_returns_every_key_once() {
     let cluster = Cluster::started(3).await;
     for key in KEYS {
-        assert_eq!(cluster.put(1, &encode(key), key).await.status, 200);
+        assert_eq!(cluster.put(1, &percent_encode(key), key).await.status, 200);
     }
     // The two followers forward the request.
     for node in [1, 2, 3] {
         let cursor = |page: &ListPage| format!("&next={}", page.next.as_deref().unwrap_or(""));
         assert_eq!(pages(&cluster, node, cursor).await, KEYS);
         // Paginate by key text, as clients without cursor support do.
-        let text = |page: &ListPage| format!("&after={}", encode(page.items[0].key.as_bytes()));
+        let text =
+            |page: &ListPage| format!("&after={}", percent_encode(page.items[0].key.as_bytes()));
         assert_eq!(pages(&cluster, node, text).await, KEYS);
     }
     for bad in ["next=%", "next=6", "next=6x"] {

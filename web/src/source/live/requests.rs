@@ -3,6 +3,7 @@
 
 use crate::base::text::t;
 use crate::model::request::ANY_NODE;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
@@ -304,15 +305,12 @@ pub fn encode(text: &str) -> String {
 /// Like [`encode`], for arbitrary bytes.
 #[must_use]
 pub fn encode_bytes(bytes: &[u8]) -> String {
-    let mut out = String::with_capacity(bytes.len());
-    for &byte in bytes {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~');
+    percent_encode(bytes, ESCAPED).to_string()
 }
 
 #[cfg(test)]

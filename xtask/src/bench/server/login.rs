@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use procfs_core::FromRead;
+use procfs_core::process::Status;
 use serde_json::{Value, json};
 
 use crate::bench::cluster::{Cluster, request_with_timeout};
@@ -77,10 +79,9 @@ fn pin(flags: &str, core: &str, id: &str) -> Result<()> {
 
 /// A container may not be allowed to use core 0.
 fn first_allowed_core() -> Result<String> {
-    let status = fs::read_to_string("/proc/self/status")?;
-    let (_, cores) = status
-        .split_once("Cpus_allowed_list:")
-        .context("the kernel does not list the allowed cores")?;
-    let digits = cores.trim_start().chars().take_while(char::is_ascii_digit);
-    Ok(digits.collect())
+    let allowed = Status::from_file("/proc/self/status")?.cpus_allowed_list;
+    let first = allowed.and_then(|ranges| Some(ranges.first()?.0));
+    Ok(first
+        .context("the kernel does not list the allowed cores")?
+        .to_string())
 }

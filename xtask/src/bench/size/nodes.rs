@@ -8,11 +8,15 @@ use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use procfs_core::FromRead;
+use procfs_core::process::{Io, Stat};
 
 use raftwerk_launcher::{Cluster, Process};
 
 use crate::bench::Run;
-use crate::bench::cluster::{Servers, System, address, flush_page_cache, request};
+use crate::bench::cluster::{
+    MemoryField, Servers, System, address, flush_page_cache, memory_bytes, request,
+};
 
 /// The maximum wait for a node.
 pub const TIMEOUT: Duration = Duration::from_secs(600);
@@ -41,14 +45,13 @@ impl Node {
         number_after(&text, &format!("raftwerk_{name}{{node=\"{}\"}}", self.id))
     }
 
-    /// A field of `/proc/PID/status`, in bytes.
-    pub fn memory_bytes(&self, name: &str) -> Result<f64> {
-        Ok(1024.0 * self.proc_field("status", name)?)
+    pub fn memory_bytes(&self, field: MemoryField) -> Result<f64> {
+        memory_bytes(self.pid, field)
     }
 
     /// The bytes that the process has written to disk.
     pub fn disk_bytes(&self) -> Result<f64> {
-        self.proc_field("io", "write_bytes:")
+        Ok(Io::from_file(format!("/proc/{}/io", self.pid))?.write_bytes as f64)
     }
 
     pub fn signal(&self, name: &str) -> Result<()> {
@@ -62,17 +65,12 @@ impl Node {
     fn is_snapshot_thread_busy(&self) -> Result<bool> {
         for thread in fs::read_dir(format!("/proc/{}/task", self.pid))? {
             // The thread may have exited since it was listed.
-            let stat = fs::read_to_string(thread?.path().join("stat")).unwrap_or_default();
-            if stat.contains("(snapshots) R") {
+            let stat = Stat::from_file(thread?.path().join("stat"));
+            if stat.is_ok_and(|stat| stat.comm == "snapshots" && stat.state == 'R') {
                 return Ok(true);
             }
         }
         Ok(false)
-    }
-
-    fn proc_field(&self, file: &str, name: &str) -> Result<f64> {
-        let path = format!("/proc/{}/{file}", self.pid);
-        number_after(&fs::read_to_string(path)?, name)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests retries and failover against mock servers that respond, reject, disconnect or hang.
 
 use super::*;
+use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::ids::NodeId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};

@@ -5,7 +5,7 @@
 
 use super::{grant, path};
 use crate::base::output::{Failure, print_stderr, warn};
-use crate::client::endpoints::{Endpoints, RETRY_DELAY, parse_json, percent_encode};
+use crate::client::endpoints::{Endpoints, RETRY_DELAY, parse_json};
 use crate::client::older_versions;
 use hyper::body::Bytes;
 use hyper::http::{HeaderValue, Method, header};
@@ -13,6 +13,7 @@ use raftwerk_channels::clock;
 use raftwerk_core::Time;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::HEADER_LEASE_TOKEN;
+use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::lease::{LeaseTime, NewLease};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;

@@ -1,5 +1,7 @@
 //! Finds a job's processes, whichever process group they are in. This works only on Linux.
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions};
 use std::fs;
 
@@ -85,23 +87,15 @@ pub fn session_of(id: Pid) -> Option<Pid> {
 /// Reads `/proc/NAME/stat`. Returns `None` if `name` is not the ID of an existing process.
 fn read(name: &str) -> Option<Process> {
     // An exiting process reports a negative group.
-    let pid = |text: &str| Pid::from_raw(text.parse().ok().filter(|id| *id > 0)?);
-    let id = pid(name)?;
-    // The format is `ID (NAME) STATE PARENT GROUP SESSION ...`, and NAME may contain any byte.
-    let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
-    let stat = String::from_utf8_lossy(&stat);
-    let fields = Vec::from_iter(stat.rsplit_once(") ")?.1.split(' '));
-    let [state, parent, group, session, ..] = fields[..] else {
-        return None;
-    };
-    // A process whose main thread has exited also looks like a zombie.
-    // Field 17 after the name is `num_threads`.
-    let threads = fields.get(17)?;
+    let pid = |id: i32| Pid::from_raw(id.max(0));
+    let id = pid(name.parse().ok()?)?;
+    let stat = Stat::from_file(format!("/proc/{name}/stat")).ok()?;
     Some(Process {
         id,
-        parent: pid(parent)?,
-        group: pid(group),
-        session: pid(session),
-        is_zombie: state == "Z" && *threads == "1",
+        parent: pid(stat.ppid)?,
+        group: pid(stat.pgrp),
+        session: pid(stat.session),
+        // A process whose main thread has exited also looks like a zombie.
+        is_zombie: stat.state == 'Z' && stat.num_threads == 1,
     })
 }

@@ -9,9 +9,7 @@
 
 use crate::base::encoding::{decode_json_bytes, escape_bytes};
 use crate::base::output::Failure;
-use crate::client::endpoints::{
-    Endpoints, RETRY_DELAY, invalid_response, parse_json, percent_encode,
-};
+use crate::client::endpoints::{Endpoints, RETRY_DELAY, invalid_response, parse_json};
 use crate::client::ranges::fetch_ranges;
 use crate::jobs::lease::LeaseKeeper;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -21,6 +19,7 @@ use raftwerk_api::limits::{LIST_MAX, WATCH_SILENCE};
 use raftwerk_kv::MAX_KEY_BYTES;
 use raftwerk_net::client::events::{EventReader, WatchEvent};
 use raftwerk_wire::client::{Item, ListPage};
+use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::watch::{WatchChange, WatchUpdate};

@@ -11,13 +11,14 @@ use super::{name, path};
 use crate::base::output::{Failure, Output};
 use crate::base::progress::Progress;
 use crate::client::ClientFlags;
-use crate::client::endpoints::{Endpoints, NODE_ERRORS, parse_json, percent_encode};
+use crate::client::endpoints::{Endpoints, NODE_ERRORS, parse_json};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_kv::MAX_OPERATIONS;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{ListPage, WriteResult};
+use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::problem::ErrorKind::{
     AcrossRanges, Denied, NoSpace, NoSuchPath, TooLarge, TooOld,
 };

@@ -1,12 +1,13 @@
 //! Follows the cursor of a list, and keeps each range at the revision of its first page.
 
 use crate::base::output::Failure;
-use crate::client::endpoints::{Endpoints, invalid_response, parse_json, percent_encode};
+use crate::client::endpoints::{Endpoints, invalid_response, parse_json};
 use crate::client::older_versions;
 use hyper::body::Bytes;
 use hyper::http::{HeaderValue, Method};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{ListPage, RangeRevision};
+use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 

@@ -1,0 +1,43 @@
+//! Text encodings: of the files that users save, and of keys in URLs.
+
+use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
+use std::borrow::Cow;
+
+/// A file is neither UTF-8 nor UTF-16.
+#[derive(Debug, PartialEq, Eq)]
+pub struct InvalidEncoding {
+    /// The text before the first invalid byte.
+    pub valid_text: String,
+}
+
+/// Decodes UTF-8 or UTF-16, with or without a byte order mark.
+///
+/// # Errors
+/// The file has another encoding.
+pub fn decode_text(file: &[u8]) -> Result<Cow<'_, str>, InvalidEncoding> {
+    // Our formats start with an ASCII character, so without a mark, a zero byte gives the byte order.
+    let unmarked = match file {
+        [_, 0, ..] => UTF_16LE,
+        [0, _, ..] => UTF_16BE,
+        _ => UTF_8,
+    };
+    let (text, _, is_malformed) = unmarked.decode(file);
+    // Read as UTF-16, a file in UTF-32 has a NUL beside every character.
+    let is_utf32 = text.chars().take(2).any(|ch| ch == '\0');
+    if is_malformed || is_utf32 {
+        let valid_text = text
+            .split([char::REPLACEMENT_CHARACTER, '\0'])
+            .take(1)
+            .collect();
+        return Err(InvalidEncoding { valid_text });
+    }
+    Ok(text)
+}
+
+/// Percent-encodes bytes for any part of a URL.
+#[must_use]
+pub fn percent_encode(bytes: &[u8]) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'~');
+    percent_encoding::percent_encode(bytes, ESCAPED).to_string()
+}
