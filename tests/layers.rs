@@ -1,5 +1,5 @@
-//! Checks that each top-level module of a crate uses only the layers before its own. The web UI
-//! and the API crate include this file in their unit tests.
+//! Checks that each top-level module of a crate uses only the layers before its own. Each layered
+//! crate includes this file in its unit tests.
 //!
 //! It reads tokens, so it also sees the paths in macros and tests.
 

@@ -8,6 +8,13 @@
 //! Memory is bounded: checkpoints are thinned to [`MAX_CHECKPOINT_BYTES`], trace events and marks
 //! have their own limits, a branch ends at [`MAX_POSITION`], and there are at most
 //! [`MAX_BRANCHES`].
+//!
+//! | file | content |
+//! |---|---|
+//! | `run` | a setup and its actions, without branches |
+//! | `recording` | the file and link formats |
+//! | `timeline` | a summary of a run |
+//! | `trail` | the state hashes of a run |
 
 mod annotations;
 mod branch;
@@ -15,11 +22,15 @@ mod error;
 mod events;
 mod messages;
 mod queries;
+pub(crate) mod recording;
 mod replay;
+pub(crate) mod run;
 mod simulation;
+pub(crate) mod timeline;
+pub(crate) mod trail;
 
-use crate::setup::Setup;
-use crate::timeline::Recorder;
+use crate::base::setup::Setup;
+use crate::history::timeline::Recorder;
 use crate::world::World;
 use branch::Branch;
 pub use error::HistoryError;

@@ -23,100 +23,62 @@
 //!
 //! The web UI runs on this crate, and `raftwerk-lab` uses it to search for violations.
 //!
-//! | file          | content                                                           |
-//! |---------------|-------------------------------------------------------------------|
-//! | `setup`       | the parameters of a run, and presets                              |
-//! | `action`      | external actions on a run                                         |
-//! | `rng`         | one seed, with a random stream per purpose and owner              |
-//! | `queue`       | future events, ordered by (time, sequence)                        |
-//! | `network`     | delay, loss, duplication, reordering, cuts                        |
-//! | `disk`        | ordered writes, group sync, loss in a crash                       |
-//! | `snapshot`    | a serialized state machine; hosts send it in chunks               |
-//! | `cache`       | a volatile write cache that acknowledges fsyncs early             |
-//! | `clock`       | a node's local clock                                              |
-//! | `machine`     | a process and its connections; `group`: one Raft group            |
-//! | `node`        | a replica's host: its disk, snapshots and apply latency           |
-//! | `node_events` | replica events for the lab's workloads                            |
-//! | `clients`     | sessions, timeouts, retries, hints; `workload`: random operations |
-//! | `faults`      | random faults and when they end                                   |
-//! | `world`       | the cluster and its event loop; start reading here                |
-//! | `checks`      | invariants, checked after every event                             |
-//! | `heal`        | ends all faults and checks liveness                               |
-//! | `history`     | snapshots, seek, branches, trace events; `timeline`: a summary    |
-//! | `run`         | a setup and its actions; `replay`                                 |
-//! | `recording`   | the file and link formats                                         |
-//! | `trail`       | the state hashes of a run                                         |
-//! | `transact`    | compare-and-set as a transaction                                  |
-//! | `view`        | views for the web UI; `operations`: client views                  |
-//! | `scenario`    | scripts that serve as lessons and golden tests                    |
-//! | `ranges`      | a sharded cluster's operator, writers and cross-group checks      |
+//! Each layer uses only those listed before it. `scenario` and `ranges` do not use each other.
+//!
+//! | layer      | content                                                              |
+//! |------------|----------------------------------------------------------------------|
+//! | `base`     | setups, actions, random streams and the event queue                  |
+//! | `hardware` | networks, disks and clocks                                           |
+//! | `world`    | nodes, clients, faults, checks and the event loop; start here        |
+//! | `history`  | seeking, branches, timelines, and the file and link formats          |
+//! | `scenario` | scripts that serve as lessons and golden tests                       |
+//! | `ranges`   | a sharded cluster's operator, writers and cross-group checks         |
 
-mod action;
-mod cache;
-mod checks;
-mod clients;
-mod clock;
-mod disk;
-mod faults;
-mod group;
-mod heal;
+mod base;
+mod hardware;
 mod history;
-mod machine;
-mod network;
-mod node;
-mod node_events;
-mod operations;
-mod queue;
+#[cfg(test)]
+mod layers;
 pub mod ranges;
-mod recording;
-mod replay;
-mod rng;
-mod run;
 pub mod scenario;
-mod setup;
-mod shared;
-mod snapshot;
-pub mod text;
-mod timeline;
-mod trail;
-mod transact;
-mod view;
-mod workload;
 mod world;
 
-pub use action::{Action, ActionError, Op};
-pub use checks::describe_check;
-#[cfg(feature = "mutants")]
-pub use checks::statements;
-pub use checks::{ModelChange, SAFETY_CHECKS, Violation};
-pub use clients::{FinishedOperation, OperationOutcome};
-pub use faults::FaultCounts;
-pub use group::{Group, GroupMut, GroupView};
-pub use heal::{HEALING_EVENTS, HEALING_TIME, heal};
-pub use history::{
-    BranchInfo, History, HistoryError, MAX_POSITION, MessageCache, MessageInFlight, MessageOutcome,
-    Simulation, TracedMessage,
-};
-pub use node_events::{HostState, NodeEvent};
-pub use recording::{
-    Annotation, LessonProgress, MAX_ANNOTATION_CHARS, MAX_FILE, RecordedAction, RecordedBranch,
-    Recording, RecordingError, SavedPosition, URL_FRAGMENT, decode_token, encode_token,
-    text::{decode, strip_code_fence},
-    too_large_message,
-};
-pub use rng::{Purpose, Stream};
-pub use run::{Claim, PANIC, Run, TimedAction};
-pub use setup::{
+pub use base::action::{Action, ActionError, Op, TimedAction};
+pub use base::fault_counts::FaultCounts;
+pub use base::rng::{Purpose, Stream};
+pub use base::setup::{
     Bursts, Churn, ClientTimeouts, Clocks, Clogs, CorruptionPlan, DiskModel, FaultPlan, HostModel,
     MAX_CLIENTS, MAX_NODES, NetworkModel, SPACE_RESERVE, Setup, SnapshotModel, Workload,
 };
 #[cfg(feature = "mutants")]
-pub use setup::{CoreMutant, HostMutant};
-pub use timeline::{
+pub use base::setup::{CoreMutant, HostMutant};
+pub use base::text;
+pub use base::token::{decode_token, encode_token};
+pub use history::recording::text::{decode, strip_code_fence};
+pub use history::recording::{
+    Annotation, LessonProgress, MAX_ANNOTATION_CHARS, MAX_FILE, RecordedAction, RecordedBranch,
+    Recording, RecordingError, SavedPosition, URL_FRAGMENT, too_large_message,
+};
+pub use history::run::{Claim, PANIC, Run};
+pub use history::timeline::{
     Defeat, FailedElection, Lane, LossCause, MAX_MARKS, MAX_SPANS, MarkSubject, MessageKind, Note,
-    Observation, Observations, Observed, Obstacle, Span, SplitVote, Timeline, TimelineMarker,
+    Observation, Observations, Observed, Span, SplitVote, Timeline, TimelineMarker,
     TimelineMarkerKind,
 };
-pub use trail::{state_hashes, state_hashes_digest};
-pub use view::PeerMessage;
-pub use world::{CallEvent, Counts, HostAction, LockInput, Platform, SnapshotFiles, World};
+pub use history::trail::{state_hashes, state_hashes_digest};
+pub use history::{
+    BranchInfo, History, HistoryError, MAX_POSITION, MessageCache, MessageInFlight, MessageOutcome,
+    Simulation, TracedMessage,
+};
+pub use world::World;
+pub use world::checks::describe_check;
+#[cfg(feature = "mutants")]
+pub use world::checks::statements;
+pub use world::checks::{ModelChange, SAFETY_CHECKS, Violation};
+pub use world::clients::{FinishedOperation, OperationOutcome};
+pub use world::event_loop::{CallEvent, Counts, HostAction, LockInput, Platform, SnapshotFiles};
+pub use world::group::{Group, GroupMut, GroupView};
+pub use world::heal::{HEALING_EVENTS, HEALING_TIME, heal};
+pub use world::node_events::{HostState, NodeEvent};
+pub use world::obstacles::Obstacle;
+pub use world::view::PeerMessage;

@@ -6,7 +6,6 @@
 //! | file       | content                                                  |
 //! |------------|----------------------------------------------------------|
 //! | `event`    | actions on the cluster                                   |
-//! | `error`    | the ways in which a cluster fails its checks             |
 //! | `recovery` | the groups that recoveries replace                       |
 //! | `callers`  | operators and new machines, which call `main`'s leader   |
 //! | `writers`  | clients, which route by the map of any node              |
@@ -16,19 +15,25 @@
 
 mod callers;
 mod checks;
-mod error;
 mod event;
 mod majority;
 mod recovery;
 mod start;
 mod writers;
 
-pub use error::ClusterError;
+pub use crate::base::cluster_error::ClusterError;
+pub use crate::base::placement::{MIN_NODES, TICK};
 pub use event::Event;
 pub use start::RANGES;
 pub use writers::{AckedWrite, Route};
 
-use crate::{Action, GroupMut, GroupView, Op, Platform, Purpose, Run, Setup, Stream, World};
+use crate::base::action::{Action, Op};
+use crate::base::rng::{Purpose, Stream};
+use crate::base::setup::Setup;
+use crate::history::run::Run;
+use crate::world::World;
+use crate::world::event_loop::Platform;
+use crate::world::group::{GroupMut, GroupView};
 use callers::MachineState;
 use raftwerk_core::Members;
 use raftwerk_kv::Store;
@@ -38,17 +43,8 @@ use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use writers::Writers;
 
-/// The interval of placement rounds, the operator and the writers, microseconds.
-pub const TICK: u64 = 25_000;
-/// The cluster does not shrink below this many nodes.
-pub const MIN_NODES: usize = 3;
 /// The number of client IDs in each group that are reserved for the cluster's writers.
 pub const WRITER_CLIENTS: u64 = writers::WRITERS as u64;
-
-/// The smallest size to which `main` scales itself, or `None` without autoscaling.
-pub(crate) fn autoscaling_minimum(setup: &Setup) -> Option<usize> {
-    (!setup.keeps_voters).then_some(MIN_NODES)
-}
 
 /// Totals of a cluster so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Annotations: notes that a user attaches to positions in a run.
 
 use super::{History, HistoryError, Simulation};
-use crate::recording::{MAX_ANNOTATION_CHARS, MAX_ANNOTATIONS};
+use crate::history::recording::{MAX_ANNOTATION_CHARS, MAX_ANNOTATIONS};
 
 impl<S: Simulation> History<S> {
     /// Attaches a user's note to the current position. An empty text removes it.

@@ -4,7 +4,7 @@
 
 use super::Simulation;
 use super::events::TraceLog;
-use crate::timeline::Recorder;
+use crate::history::timeline::Recorder;
 use crate::world::World;
 use std::collections::BTreeMap;
 

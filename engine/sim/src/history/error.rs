@@ -1,9 +1,9 @@
 //! The reasons for which a history cannot be changed.
 
 use super::{MAX_BRANCHES, MAX_POSITION};
-use crate::action::ActionError;
-use crate::recording::{MAX_ANNOTATION_CHARS, MAX_ANNOTATIONS};
-use crate::text::t;
+use crate::base::action::ActionError;
+use crate::base::text::t;
+use crate::history::recording::{MAX_ANNOTATION_CHARS, MAX_ANNOTATIONS};
 use std::fmt;
 
 /// Why an action, branch or annotation cannot be added to a [`History`](super::History).

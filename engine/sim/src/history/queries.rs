@@ -2,9 +2,9 @@
 
 use super::branch::Branch;
 use super::{History, Simulation};
-use crate::action::Action;
-use crate::setup::Setup;
-use crate::timeline::{Observation, Timeline, TimelineMarker, TimelineMarkerKind};
+use crate::base::action::Action;
+use crate::base::setup::Setup;
+use crate::history::timeline::{Observation, Timeline, TimelineMarker, TimelineMarkerKind};
 use crate::world::World;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 

@@ -1,8 +1,10 @@
 //! Converts between a history and its recording.
 
 use super::{History, MAX_POSITION, Simulation};
-use crate::recording::{Annotation, RecordedAction, RecordedBranch, Recording, SavedPosition};
-use crate::run::{PANIC, Run};
+use crate::history::recording::{
+    Annotation, RecordedAction, RecordedBranch, Recording, SavedPosition,
+};
+use crate::history::run::{PANIC, Run};
 use crate::world::World;
 
 /// Event limit between two actions that have a time but no event number.

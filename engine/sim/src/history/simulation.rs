@@ -1,7 +1,7 @@
 //! The interface between a [`History`](super::History) and the simulation that it records.
 
-use crate::action::{Action, ActionError};
-use crate::timeline::MarkSubject;
+use crate::base::action::{Action, ActionError};
+use crate::history::timeline::MarkSubject;
 use crate::world::World;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;

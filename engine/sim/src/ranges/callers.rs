@@ -1,9 +1,9 @@
 //! Sends operator requests and join requests to the leader of `main`.
 
 use super::Cluster;
-use crate::Action;
-use crate::node::Caller;
-use crate::world::Notice;
+use crate::base::action::Action;
+use crate::world::event_loop::Notice;
+use crate::world::node::Caller;
 use raftwerk_node::node::{ChangeError, Input, MAIN};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::ids::{NodeId, ReplicaId};

@@ -8,9 +8,10 @@
 //! write, retired ranges have no replicas, and placement has converged.
 
 use super::writers::AckedWrite;
-use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState, autoscaling_minimum};
-use crate::OperationOutcome::{Failed, Unknown};
-use crate::node::Stage;
+use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState};
+use crate::base::placement::autoscaling_minimum;
+use crate::world::clients::OperationOutcome::{Failed, Unknown};
+use crate::world::node::Stage;
 use raftwerk_kv::Store;
 use raftwerk_node::node::MAIN;
 use raftwerk_wire::ids::NodeId;
@@ -335,7 +336,7 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Setup;
+    use crate::base::setup::Setup;
 
     /// The error that the final checks report after `corrupt` has tampered with a healthy cluster.
     fn failure_after(corrupt: impl Fn(&mut Cluster)) -> String {

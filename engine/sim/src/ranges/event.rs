@@ -1,9 +1,10 @@
 //! Actions on a sharded cluster.
 
 use super::{Cluster, MachineState};
-use crate::node::Caller;
-use crate::setup::MILLION;
-use crate::{Action, ActionError, HostAction};
+use crate::base::action::{Action, ActionError};
+use crate::base::setup::MILLION;
+use crate::world::event_loop::HostAction;
+use crate::world::node::Caller;
 use raftwerk_wire::ids::NodeId;
 
 use raftwerk_node::node::Input;

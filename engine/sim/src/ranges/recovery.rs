@@ -5,10 +5,12 @@
 //! it. Those replicas must pause when their node's last range map confirmation expires.
 
 use super::{Cluster, ClusterError};
-use crate::machine::MAP_CONFIRMATION_TTL;
-use crate::node::{Caller, Stage};
-use crate::setup::MILLION;
-use crate::{Action, Group, GroupView, Op, OperationOutcome};
+use crate::base::action::{Action, Op};
+use crate::base::setup::MILLION;
+use crate::world::clients::OperationOutcome;
+use crate::world::group::{Group, GroupView};
+use crate::world::machine::MAP_CONFIRMATION_TTL;
+use crate::world::node::{Caller, Stage};
 use raftwerk_kv::CommandResult;
 use raftwerk_node::node::Input;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};

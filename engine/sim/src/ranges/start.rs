@@ -1,7 +1,7 @@
 //! Initial clusters for the playground and tests.
 
 use super::{Cluster, Event};
-use crate::Setup;
+use crate::base::setup::Setup;
 
 /// The name, start key and end key of each playground range.
 pub const RANGES: [[&str; 3]; 4] = [

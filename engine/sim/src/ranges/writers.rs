@@ -4,7 +4,8 @@
 //! after a rejection.
 
 use super::Cluster;
-use crate::{Op, OperationOutcome};
+use crate::base::action::Op;
+use crate::world::clients::OperationOutcome;
 use raftwerk_kv::{CommandResult, Keys};
 use raftwerk_node::node::MAIN;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};

@@ -2,7 +2,7 @@
 
 use super::ScenarioError;
 use super::file::{ScenarioFile, ScenarioStep};
-use crate::setup::Setup;
+use crate::base::setup::Setup;
 use serde::Deserialize;
 
 /// Appended to a scenario ID to name the variant without the mutant.
@@ -59,7 +59,7 @@ impl ScenarioFile {
 /// consequence, such as a lost write, rather than the early acknowledgement that causes it.
 #[cfg(feature = "mutants")]
 pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
-    use crate::setup::{CoreMutant, HostMutant};
+    use crate::base::setup::{CoreMutant, HostMutant};
     // `name` is either a bug in the Raft core or a bug in the state machine (a host mutant).
     // Scenarios support only these two host mutants.
     let host_mutants = [HostMutant::Sessions, HostMutant::SnapshotSessions];

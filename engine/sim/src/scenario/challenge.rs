@@ -4,8 +4,9 @@
 //! shows a challenge as solved only if the actions in it solve the challenge.
 
 use super::{CommandText, EvalContext, Expression, ScenarioFile, ScenarioStep, Trace};
+use crate::base::action::Action;
 use crate::history::{History, replay_event};
-use crate::{Action, World};
+use crate::world::World;
 use raftwerk_wire::text::in_english;
 use serde::Deserialize;
 

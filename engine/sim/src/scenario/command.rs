@@ -37,7 +37,7 @@ mod op;
 mod show;
 
 use super::error::{ScenarioError, syntax_error};
-use crate::action::{Action, Op};
+use crate::base::action::{Action, Op};
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 pub use show::CommandText;
 use std::fmt;

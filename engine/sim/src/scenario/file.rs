@@ -10,7 +10,7 @@ use super::command::Command;
 use super::error::{ScenarioError, syntax_error};
 use super::expression::Expression;
 use super::show::Show;
-use crate::setup::Setup;
+use crate::base::setup::Setup;
 use raftwerk_core::Span;
 use serde::Deserialize;
 use std::collections::BTreeMap;

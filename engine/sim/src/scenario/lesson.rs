@@ -17,7 +17,7 @@ use super::error::ScenarioError;
 use super::file::ScenarioFile;
 use super::player::{Directive, Note, Player};
 use super::tempo::Tempo;
-use crate::action::Action;
+use crate::base::action::Action;
 use crate::history::History;
 use crate::world::World;
 use std::sync::Arc;

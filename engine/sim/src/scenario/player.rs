@@ -12,7 +12,7 @@ use super::error::ScenarioError;
 use super::expression::{EvalContext, Expression};
 use super::file::{Fork, QuestionSpec, ScenarioFile, ScenarioStep, When};
 use super::trace::Trace;
-use crate::action::Action;
+use crate::base::action::Action;
 use crate::world::World;
 use raftwerk_wire::view::ClusterView;
 use std::collections::VecDeque;

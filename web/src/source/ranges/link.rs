@@ -10,7 +10,8 @@ use crate::base::text::{UserError, t};
 use crate::source::ranges::changes::{merge, split, split_main};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{
-    Action as SimAction, History, MAX_FILE, Op, Recording, decode, decode_token, strip_code_fence,
+    Action as SimAction, History, MAX_FILE, Op, Recording, RecordingError, decode, decode_token,
+    strip_code_fence,
 };
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ids::NodeId;
@@ -128,7 +129,8 @@ impl Link {
             Some('3'..='9') => return Err(unsupported()),
             // Version 1 has no prefix.
             _ => {
-                let bytes = decode_token(token).map_err(UserError::new)?;
+                let bytes =
+                    decode_token(token).ok_or_else(|| UserError::new(RecordingError::Corrupt))?;
                 link_v1::convert(&String::from_utf8_lossy(&bytes)).ok_or_else(unsupported)?
             }
         };

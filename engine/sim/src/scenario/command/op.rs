@@ -1,6 +1,6 @@
 //! Client operations as text in a scenario.
 
-use crate::action::Op;
+use crate::base::action::Op;
 use crate::scenario::error::{ScenarioError, syntax_error};
 use raftwerk_wire::client::ReadMode;
 

@@ -1,6 +1,6 @@
 //! Formats actions as commands.
 
-use crate::action::{Action, Op};
+use crate::base::action::{Action, Op};
 use std::fmt;
 
 /// Displays an action in the syntax that [`Action::parse`] accepts.

@@ -2,7 +2,7 @@
 
 use super::{Advance, Lesson, LessonStatus, Note};
 use crate::history::History;
-use crate::recording::LessonProgress;
+use crate::history::recording::LessonProgress;
 use crate::scenario::file::ScenarioFile;
 use std::sync::Arc;
 

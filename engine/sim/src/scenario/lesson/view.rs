@@ -1,7 +1,7 @@
 //! The localized view of a lesson at a position in its history.
 
 use super::{Directive, ForkPoint, Lesson, LessonStatus, Note, ShownNote};
-use crate::action::Action;
+use crate::base::action::Action;
 use crate::history::History;
 use crate::scenario::{CapturedText, ChallengeView};
 
