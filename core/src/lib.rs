@@ -417,7 +417,7 @@
 //! |---|---|
 //! | `serde` | `Serialize` and `Deserialize` for everything that a host stores or sends |
 //! | `self-checks` | In debug builds, checks the core's invariants and fast paths after every drain. The cost grows with the log. |
-//! | `mutants` (alias `sabotage`) | Mutation testing inside the Raftwerk repository. No effect in the published package. |
+//! | `mutants` | Mutation testing inside the Raftwerk repository. No effect in the published package. |
 
 // To read the source, start with `types`, `message`, `io` and `raft`. Figure 2 is implemented in
 // `election`, `leader`, `follower`, `replication` and `commit`, and `drain` builds the outputs.

@@ -65,18 +65,17 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let (name, mut args) = args.split_first().map_or(("", Vec::new()), |(name, rest)| {
         (name.as_str(), rest.to_vec())
     });
-    // `rude`, `watched` and `page` are old names, which keep working for users' scripts.
     let benchmark = match name {
         "core" => core,
         "server" => server::run,
         "instructions" => instructions::run,
-        "overload" | "rude" => overload::run,
+        "overload" => overload::run,
         "degraded" => degraded::run,
         "fleet" => fleet::run,
         "ranges" => server::ranges::run,
-        "console-overhead" | "watched" => server::console_overhead::run,
+        "console-overhead" => server::console_overhead::run,
         "size" => size::run,
-        "console-lag" | "page" => console_lag::run,
+        "console-lag" => console_lag::run,
         _ => bail!(
             "unknown benchmark; choose core, server, instructions, overload, degraded, fleet, \
              ranges, size, console-overhead or console-lag"

@@ -133,12 +133,11 @@ fn run(args: &[String]) -> Result<()> {
     let mut workspace = Workspace::find()?;
     workspace.may_install |= has_flag(rest, INSTALL);
     let rest = &Vec::from_iter(rest.iter().filter(|arg| *arg != INSTALL).cloned())[..];
-    // `judges` and `pictures` are old command names, which keep working for users' scripts.
     match command.as_str() {
         "play" => play::run(&workspace, rest),
         "test" => test::run(&workspace, rest),
         "sim" => sim::run(&workspace, rest),
-        "conformance" | "judges" => steps::conformance::run(&workspace, rest),
+        "conformance" => steps::conformance::run(&workspace, rest),
         "bench" => bench::run(&workspace, rest),
         "figures" => figures::run(&workspace, rest),
         "image" => match rest {
@@ -187,7 +186,7 @@ fn run(args: &[String]) -> Result<()> {
             }
             _ => bail!("`cargo xtask ui` takes --dev or --into DIR"),
         },
-        "screenshots" | "pictures" => {
+        "screenshots" => {
             reject_unknown(rest, &[])?;
             screenshots::run(&workspace)
         }
@@ -201,10 +200,7 @@ fn run(args: &[String]) -> Result<()> {
             Ok(())
         }
         "size" => {
-            reject_unknown(rest, &["--json", "--check"])?;
-            if has_flag(rest, "--check") {
-                eprintln!("--check has no effect: the web UI has no size limit");
-            }
+            reject_unknown(rest, &["--json"])?;
             size::run(&workspace, has_flag(rest, "--json"))
         }
         other => bail!("unknown command {other:?}; `cargo xtask help` lists them"),

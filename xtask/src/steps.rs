@@ -148,26 +148,6 @@ const fn step(
     }
 }
 
-/// Old step names, each with the step that now runs its tests. Users' scripts may rely on the old
-/// names, so they keep working, but `--list` omits them.
-pub const ALIASES: &[(&str, &str)] = &[
-    ("clients", "processes"),
-    ("cluster", "unit"),
-    ("judges", "conformance"),
-    ("judges-all", "conformance-all"),
-    ("lint-sabotage", "lint-mutation"),
-    ("page", "ui-release"),
-    ("playground", "browser-full"),
-    ("sabotage", "mutation"),
-    ("storm", "sim"),
-    ("storm-long", "sim-soak"),
-    ("storm-real", "chaos-soak"),
-    ("storm-small", "sim-smoke"),
-    ("systems", "cross-check"),
-    ("tidy", "docs"),
-    ("unit-optimized", "unit"),
-];
-
 /// The CI jobs, which run side by side. The steps of a job share most of their builds.
 pub const JOBS: [&str; 4] = ["lint", "unit", "server", "browser"];
 

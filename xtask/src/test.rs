@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::steps::{ALIASES, JOBS, Outcome, STEPS, Step, When};
+use crate::steps::{JOBS, Outcome, STEPS, Step, When};
 use crate::workspace::Workspace;
 use crate::{setup, tools};
 
@@ -240,10 +240,8 @@ fn select_steps(args: &[String]) -> Result<Vec<&'static Step>> {
     Ok(STEPS.iter().filter(is_selected).collect())
 }
 
-/// Looks up a step by its name or alias.
+/// Looks up a step by its name.
 fn find_step(name: &str) -> Result<&'static Step> {
-    let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
-    let name = alias.map_or(name, |(_, step)| step);
     let Some(step) = STEPS.iter().find(|step| step.name == name) else {
         let known: Vec<&str> = STEPS.iter().map(|step| step.name).collect();
         bail!("unknown step {name:?}; the steps are: {}", known.join(" "));
@@ -313,9 +311,7 @@ mod tests {
         assert!(!names("--soak").contains(&"browser"));
         // Steps run in their defined order, not in the order of the arguments.
         assert_eq!(names("ui-release format"), ["format", "ui-release"]);
-        // `cluster`, `clients` and `page` are old names of `unit`, `processes` and `ui-release`.
-        assert_eq!(names("cluster clients"), ["unit", "processes"]);
-        assert_eq!(names("ui-release format --skip page"), ["format"]);
+        assert_eq!(names("ui-release format --skip ui-release"), ["format"]);
         assert_eq!(names("--skip unit").len(), names("").len() - 1);
     }
 
@@ -331,13 +327,6 @@ mod tests {
         divided.sort_unstable();
         all.sort_unstable();
         assert_eq!(divided, all);
-    }
-
-    #[test]
-    fn old_names_select_their_steps() {
-        for (alias, name) in ALIASES {
-            assert_eq!(names(alias), [*name]);
-        }
     }
 
     #[test]

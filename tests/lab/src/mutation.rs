@@ -47,13 +47,6 @@ pub enum Target {
     Patch(&'static Patch),
 }
 
-/// Former mutant names, and the mutants that now inject their bugs.
-const ALIASES: [(&str, &str); 3] = [
-    ("d9-old-id", "join-new-disk"),
-    ("move-ends-leases", "lease-from-snapshot"),
-    ("move-wakes-no-watch", "watch-misses-snapshot"),
-];
-
 /// A violation that the model checker finds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counterexample {
@@ -85,11 +78,9 @@ fn targets() -> impl Iterator<Item = (&'static str, Target)> {
 }
 
 impl Mutant {
-    /// The manifest's first row with this name or alias.
+    /// The manifest's first row with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Mutant> {
-        let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
-        let name = alias.map_or(name, |(_, current)| current);
         manifest::rows()
             .iter()
             .find(|row| row.name == name)
@@ -230,13 +221,6 @@ fn generate(script: Script, steps: u64) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn former_names_select_existing_mutants() {
-        for (alias, name) in ALIASES {
-            assert_eq!(Mutant::named(alias).unwrap().name, name);
-        }
-    }
 
     #[test]
     fn every_guarantee_is_a_check() {

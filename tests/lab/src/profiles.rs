@@ -39,25 +39,6 @@ pub use groups::GROUP_PROFILES;
 /// The default length of a single-group fault phase, in events. Other values scale a cluster's fault phase.
 pub const DEFAULT_STEPS: u64 = 20_000;
 
-/// Former profile names that are still accepted, each with its current name.
-pub const ALIASES: [(&str, &str); 15] = [
-    ("storm", "classic"),
-    ("return", "follower-rejoins"),
-    ("deaf", "one-way-partition"),
-    ("aside", "minority-leader"),
-    ("told", "early-commit-notice"),
-    ("late-answer", "late-response"),
-    ("late-word", "late-timeout-now"),
-    ("hole", "log-gap"),
-    ("handed-over", "leadership-transfer"),
-    ("lied", "lying-disk"),
-    ("half", "joint-staleness"),
-    ("unheard", "isolated-leader"),
-    ("forgotten", "lost-entries"),
-    ("overtaken", "outdated-snapshots"),
-    ("adaptive-mixed", "mixed"),
-];
-
 /// The profiles that run whole nodes. A plug-in with `in_percent(n)` runs in n% of the seeds.
 pub static CLUSTER_PROFILES: &[Profile] = &[
     Profile {
@@ -309,11 +290,9 @@ impl Profile {
         CLUSTER_PROFILES.iter().chain(GROUP_PROFILES)
     }
 
-    /// Looks up a profile by its name or one of the [`ALIASES`].
+    /// Looks up a profile by its name.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Profile> {
-        let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
-        let name = alias.map_or(name, |(_, current)| current);
         Profile::all().find(|profile| profile.name == name)
     }
 

@@ -9,15 +9,6 @@ fn run_binary(args: &[&str]) -> Output {
         .expect("the binary runs")
 }
 
-#[test]
-fn legacy_binary_name_is_an_alias() {
-    let mut alias = Command::new(env!("CARGO_BIN_EXE_storm"));
-    assert_eq!(
-        alias.arg("--list").output().unwrap(),
-        run_binary(&["--list"])
-    );
-}
-
 /// Some fields keep their older names for compatibility. They count:
 ///
 /// - `operations_ordered`: operations checked for linearizability
@@ -76,7 +67,7 @@ fn invalid_arguments_are_named() {
         (vec!["--sedes", "4"], "unexpected argument '--sedes'"),
         (vec!["--seeds"], "a value is required for '--seeds"),
         (vec!["--seeds", "many"], "invalid value 'many' for '--seeds"),
-        (vec!["--course", "calm"], "possible values: mixed, ranges"),
+        (vec!["--profile", "calm"], "possible values: mixed, ranges"),
         (vec!["--duration", "soon"], "such as 90s"),
         (vec!["--script", "missing.sim"], "cannot read missing.sim"),
     ] {
@@ -100,16 +91,13 @@ fn a_timed_search_uses_fresh_seeds() {
     assert_ne!(first, second);
 }
 
-/// Flags and profile names from earlier releases still run the same profiles.
 #[test]
-fn legacy_flags_select_profiles() {
-    // Without a named profile, `ranges` and `classic` run. `--order`, now `--linearizability`, does not
-    // change that. `--hand-overs` is now `--migrations`, and `--course` is now `--profile`.
+fn flags_select_profiles() {
+    // Without a named profile, `ranges` and `classic` run. `--linearizability` does not change that.
     for (flags, profiles) in [
-        ("--order 0", vec!["ranges", "classic"]),
-        ("--ranges 0 --hand-overs 1", vec!["migrations", "classic"]),
-        ("--course storm", vec!["classic"]),
-        ("--course hole", vec!["log-gap"]),
+        ("--linearizability 0", vec!["ranges", "classic"]),
+        ("--ranges 0 --migrations 1", vec!["migrations", "classic"]),
+        ("--profile log-gap", vec!["log-gap"]),
     ] {
         let line = format!("--seed 7 --steps 2000 {flags}");
         let output = run_binary(&Vec::from_iter(line.split(' ')));

@@ -24,15 +24,6 @@ fn json_summary(output: &Output) -> serde_json::Value {
 }
 
 #[test]
-fn sabotage_is_an_alias_of_mutation() {
-    let mut sabotage = Command::new(env!("CARGO_BIN_EXE_sabotage"));
-    assert_eq!(
-        sabotage.arg("--tests").output().unwrap(),
-        run_binary(&["--tests"])
-    );
-}
-
-#[test]
 fn a_mutant_is_caught_and_the_last_line_is_json() {
     let output = run_binary(&["--only", "e4-pre-vote", "--json"]);
     assert!(output.status.success());
@@ -131,7 +122,7 @@ fn invalid_arguments_are_reported() {
         ),
         (vec!["--sedes", "4"], "unexpected argument '--sedes'"),
         (vec!["--profile", "none"], "no mutant has this profile"),
-        (vec!["--check", "--mend"], "cannot be used with"),
+        (vec!["--check", "--update"], "cannot be used with"),
     ] {
         let output = run_binary(&args);
         assert_eq!(output.status.code(), Some(2));

@@ -1,7 +1,7 @@
 //! Tests that the profiles pass, and that their coverage counters reach the situations they exist for.
 
 use raftwerk_kv::Capacities;
-use raftwerk_lab::profiles::{ALIASES, CLUSTER_PROFILES, DEFAULT_STEPS, GROUP_PROFILES, Profile};
+use raftwerk_lab::profiles::{CLUSTER_PROFILES, DEFAULT_STEPS, GROUP_PROFILES, Profile};
 use raftwerk_lab::runner::{Counters, Outcome, Script};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -89,13 +89,6 @@ fn a_recorded_script_replays_its_run_exactly() {
             let script: Script = outcome.script.to_string().parse().unwrap();
             assert_eq!(state(script.run()), state(outcome));
         }
-    }
-}
-
-#[test]
-fn legacy_profile_names_still_select_a_profile() {
-    for (alias, name) in ALIASES {
-        assert_eq!(Profile::named(alias).unwrap().name, name);
     }
 }
 

@@ -60,8 +60,7 @@ async fn run(nodes: &[SocketAddr], load: &[&str]) -> Result<Value> {
             kubernetes::update(connect(count).await?, time(seconds)?).await
         }
         ["pages", count, seconds] => kubernetes::list(connect(count).await?, time(seconds)?).await,
-        // `rude` is the former name of `overload`.
-        ["overload" | "rude", workloads, apis, seconds] => {
+        ["overload", workloads, apis, seconds] => {
             overload::run(nodes, workloads, apis, time(seconds)?).await
         }
         _ => bail!(USAGE),

@@ -60,7 +60,7 @@ struct Mode {
     #[arg(long)]
     write: bool,
     /// Replace stale seeds in tests/lab/mutants.txt, and write tests/lab/MUTATION.md
-    #[arg(long, visible_alias = "mend")]
+    #[arg(long)]
     update: bool,
     /// Verify tests/lab/mutants.txt and tests/lab/MUTATION.md, and run the single-group profiles without a mutant
     #[arg(long)]
@@ -69,7 +69,7 @@ struct Mode {
     #[arg(long)]
     control: bool,
     /// Report what each checker catches alone
-    #[arg(long, alias = "judges")]
+    #[arg(long)]
     checkers: bool,
     /// List the unit test of each core mutant
     #[arg(long)]

@@ -283,13 +283,16 @@ impl FromStr for Script {
         let Some(("profile", name)) = lines.next().map(|(_, line)| first_word(line)) else {
             return Err(ScriptError::NoProfile);
         };
+        // Scripts of 0.9.0 and earlier have no `timeouts` line. Those with adaptive timeouts name
+        // this variant of `mixed`.
+        let is_adaptive = name == "adaptive-mixed";
+        let name = if is_adaptive { "mixed" } else { name };
         let Some(profile) = Profile::named(name).filter(|profile| profile.is_cluster()) else {
             return Err(ScriptError::UnknownProfile(name.into()));
         };
         let mut script = profile.script(0);
         script.plugins.clear();
-        // Scripts of 0.9.0 and earlier have no `timeouts` line. Only one profile had adaptive ones.
-        script.setup.adaptive_timeouts = name == "adaptive-mixed";
+        script.setup.adaptive_timeouts = is_adaptive;
         script.setup.fixed_timeout_nodes = 0;
         script.setup.capacities = Capacities::default();
         for (number, line) in lines {

@@ -1,8 +1,8 @@
 //! The simulator's command-line options.
 
-use crate::profiles::{ALIASES, DEFAULT_STEPS, Profile};
+use crate::profiles::{DEFAULT_STEPS, Profile};
 use crate::runner::Outcome;
-use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::builder::{PossibleValuesParser};
 use clap::{Parser, value_parser};
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -15,7 +15,7 @@ pub const COMMAND: &str = "cargo xtask sim";
 #[command(name = "sim", bin_name = COMMAND, args_override_self = true)]
 pub struct Options {
     /// The profile to run, or `all` [default: classic and ranges]
-    #[arg(long, alias = "course", value_name = "NAME", value_parser = profiles(), hide_possible_values = true)]
+    #[arg(long, value_name = "NAME", value_parser = profiles(), hide_possible_values = true)]
     pub profile: Option<String>,
     /// Describe the profiles and their plug-ins
     #[arg(long)]
@@ -45,13 +45,13 @@ pub struct Options {
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub refine: u64,
     /// Check one seed in N for linearizability; 0 disables this
-    #[arg(long, alias = "order", value_name = "N", default_value_t = 1)]
+    #[arg(long, value_name = "N", default_value_t = 1)]
     pub linearizability: u64,
     /// Without --profile, run `ranges` for one seed in N; 0 disables this
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub ranges: u64,
     /// Without --profile, run `migrations` for one seed in N; 0 disables this
-    #[arg(long, alias = "hand-overs", value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0)]
     pub migrations: u64,
     /// How many seeds to run at once
     #[arg(long, value_name = "N", default_value_t = cores(), value_parser = value_parser!(u64).range(1..))]
@@ -83,8 +83,7 @@ fn cores() -> u64 {
 
 fn profiles() -> PossibleValuesParser {
     let names = Profile::all().map(|profile| profile.name).chain(["all"]);
-    let aliases = ALIASES.map(|(alias, _)| PossibleValue::new(alias).hide(true));
-    PossibleValuesParser::new(names.map(PossibleValue::new).chain(aliases))
+    PossibleValuesParser::new(names)
 }
 
 fn duration(text: &str) -> Result<Duration, &'static str> {
