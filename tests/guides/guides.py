@@ -134,7 +134,7 @@ GUIDES = [
             eventually 'ls $A/var/backups/raftwerk/*.backup'
             grep RaftwerkNodeDown alerts.yml""",
         prints=(
-            "2 users, 1 role; users are enabled",
+            "2 users, 1 role; authentication is enabled",
             "raftwerk_backup_age_seconds",
             "\nyes",
             "permission denied",

@@ -356,7 +356,10 @@ async fn status_ignores_a_removed_node() {
     let leader = cluster.leader_of(&[1, 2]).await;
     let output = command(&cluster, &[3, 1, 2], &["status"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
-    assert!(text.contains(&format!("node {leader} leads")), "{text}");
+    assert!(
+        text.contains(&format!("the leader is node {leader}")),
+        "{text}"
+    );
     assert!(text.contains("node 3 was removed"), "{text}");
     let out = command(&cluster, &[3, 1, 2], &["get", "a"])
         .output()

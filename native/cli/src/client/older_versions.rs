@@ -4,25 +4,14 @@
 
 use crate::base::output::{Failure, print_stderr};
 use crate::client::backup_file::{BackupFile, Kind};
-use crate::client::endpoints::{Endpoints, parse_json};
+use crate::client::endpoints::Endpoints;
 use anyhow::Result;
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_net::client::Response;
-use raftwerk_wire::client::health::HealthProblem;
-use raftwerk_wire::client::{HEADER_RESTORE, Item, Status};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{KeyRange, MAIN, Migration, RangeChange, RangesView};
-use serde_json::Value;
+use raftwerk_wire::ranges::{KeyRange, Migration, RangeChange, RangesView};
 use std::time::Duration;
-
-/// The first feature level (protocol version) at which a leadership transfer honors `--range`. The
-/// second release (e3c4c09) is older.
-const RANGE_TRANSFER_LEVEL: u8 = 6;
-
-/// The first feature level at which a status lists all problems. The release before 0.4.0
-/// (d4c2f89d) is older.
-const HEALTH_PROBLEMS_LEVEL: u8 = 7;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -95,97 +84,6 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
         to: String::new(),
         ..plan
     }))
-}
-
-/// Queries the node at `url` for alarms and unfinished restores, which the release before 0.4.0
-/// (d4c2f89d) omits from its status.
-pub async fn unreported_problems(
-    endpoints: &Endpoints,
-    url: &str,
-    status: &Status,
-) -> Vec<HealthProblem> {
-    let mut extra_problems = Vec::new();
-    // A newer node already lists these problems in its status.
-    if status.level >= HEALTH_PROBLEMS_LEVEL || !status.problems.is_empty() {
-        return extra_problems;
-    }
-    // `/health` fails if any alarm is active, without reliably saying which. There are two alarms,
-    // so if it fails with CORRUPT excluded, NOSPACE is active, and vice versa.
-    for (excluded_alarm, problem) in [
-        ("CORRUPT", HealthProblem::nospace_alarm(None)),
-        ("NOSPACE", HealthProblem::corrupt_alarm(None)),
-    ] {
-        let probe = format!("{url}/health?serializable=true&exclude={excluded_alarm}");
-        let response = endpoints.get_once(&probe, PROBE_TIMEOUT).await.ok();
-        let body: Value = response
-            .and_then(|reply| parse_json(&reply).ok())
-            .unwrap_or_default();
-        // A node with `--etcd-version 3.4` omits `reason`, so a missing reason counts as an alarm.
-        if body["health"] == "false"
-            && body["reason"]
-                .as_str()
-                .is_none_or(|reason| reason.starts_with("ALARM"))
-        {
-            extra_problems.push(problem);
-        }
-    }
-    // `do=find` looks for a restore that was begun and not finished, and returns its ID in
-    // `HEADER_RESTORE`. It is a linearizable read, so it cannot succeed without a leader.
-    let node = endpoints.only(url, PROBE_TIMEOUT);
-    if status.leader.is_some()
-        && let Ok((_, found)) = node
-            .request(Method::POST, "/v1/restore?do=find", Bytes::new())
-            .await
-        && found.headers.contains_key(HEADER_RESTORE)
-    {
-        extra_problems.push(HealthProblem::unfinished_restore(MAIN));
-    }
-    extra_problems
-}
-
-/// Rejects a range's leadership transfer on the second release (e3c4c09), which would transfer
-/// `main` instead.
-pub async fn check_transfer(endpoints: &Endpoints) -> Result<(), Failure> {
-    if endpoints.range().is_none_or(|name| name == MAIN) {
-        return Ok(());
-    }
-    let status: Status = parse_json(
-        &endpoints
-            .request(Method::GET, "/v1/cluster", Bytes::new())
-            .await?
-            .1,
-    )?;
-    if status.level < RANGE_TRANSFER_LEVEL {
-        let message = "a member runs an older version, which would transfer main instead. Nothing was \
-                   done: upgrade it first";
-        return Err(Failure::new("too_old", message));
-    }
-    Ok(())
-}
-
-/// Double-checks an "unknown lease" error with a lookup. In the second release (e3c4c09), a leader
-/// that has just stepped down returns that error for a live lease.
-pub async fn lease_still_exists(endpoints: &Endpoints, path: &str, renewal: &Failure) -> bool {
-    renewal.server_error == Some(ErrorKind::UnknownLease)
-        && endpoints
-            .request(Method::GET, path, Bytes::new())
-            .await
-            .is_ok()
-}
-
-/// Rejects a binary key that the first release (698b3da) converted lossily without also sending
-/// base64.
-pub fn check_key(item: &Item) -> Result<(), Failure> {
-    if item.lossy && item.key_base64.is_none() && item.key.contains('\u{fffd}') {
-        let message = "this node's version cannot return binary keys; upgrade the node";
-        return Err(Failure::new("bad_answer", message));
-    }
-    Ok(())
-}
-
-/// The flag and key that continue a listing on the first release (698b3da), which has no cursors.
-pub fn after_key(last: &Item) -> (&'static str, &str) {
-    ("--after", &last.key)
 }
 
 /// Whether a backup has format 1, from the second release (e3c4c09): keys and values, without

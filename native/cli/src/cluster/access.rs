@@ -158,20 +158,14 @@ async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
             .await?
             .1,
     )?;
-    let text = render(&list, std::io::stdout().is_terminal());
+    let text = render(&list);
     Ok(Output::line(json!(list), text))
 }
 
-/// Scripts depend on the piped wording, so only a terminal gets the clearer one.
-fn render(list: &AccessList, is_terminal: bool) -> String {
+fn render(list: &AccessList) -> String {
     let text = |name: &str| escape_bytes(name.as_bytes());
     let state = if list.enabled { "enabled" } else { "disabled" };
-    let subject = if is_terminal {
-        "authentication is"
-    } else {
-        "users are"
-    };
-    let mut lines = vec![format!("{subject} {state}")];
+    let mut lines = vec![format!("authentication is {state}")];
     for (name, roles) in &list.users {
         lines.push(format!("user {}: {}", text(name), text(&roles.join(", "))));
     }
@@ -184,10 +178,9 @@ fn render(list: &AccessList, is_terminal: bool) -> String {
                 Keys::Between(_, prefix_end) if prefix_end[..] == *end.as_bytes()
             );
             let keys = match end.as_str() {
-                "" if is_terminal => format!("only the key {}", text(key)),
-                "\0" if is_terminal && matches!(key.as_str(), "" | "\0") => "all keys".to_string(),
-                _ if is_terminal && is_prefix => format!("all keys with the prefix {}", text(key)),
-                "" => text(key),
+                "" => format!("only the key {}", text(key)),
+                "\0" if matches!(key.as_str(), "" | "\0") => "all keys".to_string(),
+                _ if is_prefix => format!("all keys with the prefix {}", text(key)),
                 "\0" => format!("from {}", text(key)),
                 end => format!("from {} below {}", text(key), text(end)),
             };
@@ -202,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn terminal_tells_a_key_from_a_prefix() {
+    fn list_tells_a_key_from_a_prefix() {
         let permissions = [("pub/", ""), ("shop/", "shop0"), ("a", "c"), ("\0", "\0")];
         let permissions = permissions.map(|(key, end)| KeyPermission {
             right: raftwerk_wire::access::PermissionType::Read,
@@ -215,7 +208,7 @@ mod tests {
             roles: [("r".to_string(), permissions.into())].into(),
         };
         assert_eq!(
-            render(&list, /* is_terminal */ true),
+            render(&list),
             "authentication is disabled\nrole r\n  read only the key pub/\n  read all keys with the \
              prefix shop/\n  read from a below c\n  read all keys"
         );

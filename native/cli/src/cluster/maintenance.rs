@@ -3,7 +3,6 @@
 use crate::base::output::{CommandKind, Failure, Output};
 use crate::client::ClientFlags;
 use crate::client::endpoints::{Endpoints, parse_json};
-use crate::client::older_versions::request_from_upgraded;
 use bytes::Bytes;
 use clap::Subcommand;
 use hyper::http::Method;
@@ -95,7 +94,9 @@ async fn request<T: DeserializeOwned>(
     method: Method,
     path: &str,
 ) -> Result<T, Failure> {
-    parse_json(&request_from_upgraded(&endpoints.idempotent(), method, path, Bytes::new()).await?)
+    let endpoints = endpoints.idempotent();
+    let (_, response) = endpoints.request(method, path, Bytes::new()).await?;
+    parse_json(&response)
 }
 
 /// `compact [REVISION]`.

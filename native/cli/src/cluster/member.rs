@@ -2,8 +2,8 @@
 
 use crate::base::hints::node_id;
 use crate::base::output::{Failure, Output, table};
+use crate::client::ClientFlags;
 use crate::client::endpoints::{Endpoints, parse_json};
-use crate::client::{ClientFlags, older_versions};
 use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -148,13 +148,10 @@ pub async fn member(
     };
     let (_, response) = result?;
     let list: MemberList = parse_json(&response)?;
-    let is_terminal = stdout().is_terminal();
     let rows = list.members.iter().map(|member| {
-        let leader_suffix = match (list.leader == Some(member.id), is_terminal) {
-            (true, true) => ", leader",
-            // Scripts depend on the piped wording.
-            (true, false) => ", leads",
-            (false, _) => "",
+        let leader_suffix = match list.leader == Some(member.id) {
+            true => ", leader",
+            false => "",
         };
         let last_error = member
             .last_error
@@ -169,7 +166,8 @@ pub async fn member(
             format!("{url}{}", last_error.unwrap_or_default()),
         ]
     });
-    let plain = match is_terminal {
+    // A pipe gets no header, so that it has one line per member.
+    let plain = match stdout().is_terminal() {
         true => table(&["node", "role", "url"], rows),
         false => rows.map(|row| row.join("\t") + "\n").collect(),
     };
@@ -182,7 +180,6 @@ pub async fn member(
 
 /// Transfers leadership to `node`, or to the most up-to-date voter.
 pub async fn transfer(endpoints: &Endpoints, node: Option<NodeId>) -> Result<Output, Failure> {
-    older_versions::check_transfer(endpoints).await?;
     let request = body(&TransferTo { to: node })?;
     let (_, response) = endpoints
         .request(Method::POST, "/v1/cluster/transfer", request)

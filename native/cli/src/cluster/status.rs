@@ -10,7 +10,6 @@ mod table;
 
 use crate::base::output::{Failure, Output};
 use crate::client::endpoints::{Endpoints, failure_from_response};
-use crate::client::older_versions::unreported_problems;
 use absence::PeerReports;
 use raftwerk_wire::client::health::{HealthProblem, Severity, failing_writes};
 use raftwerk_wire::client::{MemberStatus, Status};
@@ -19,7 +18,6 @@ use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{IsTerminal, stdout};
 use survey::{Survey, member_url};
 use tokio::task::JoinSet;
 
@@ -63,14 +61,10 @@ struct Overview {
 
 /// `status`. Also returns whether the cluster has no problems other than warnings.
 pub async fn status(endpoints: &Endpoints) -> Result<(Output, bool), Failure> {
-    let mut overview = Overview::gather(endpoints, Survey::of_endpoints(endpoints).await?).await;
-    // An older version omits some problems from its status, so ask for them separately.
-    let unreported =
-        unreported_problems(endpoints, &overview.freshest_url, &overview.freshest).await;
-    overview.freshest.problems.extend(unreported);
+    let overview = Overview::gather(endpoints, Survey::of_endpoints(endpoints).await?).await;
     let mut output = Output {
         json: overview.json(),
-        plain: overview.render(stdout().is_terminal()).into_bytes(),
+        plain: overview.render().into_bytes(),
         note: None,
     };
     for (field, list) in [

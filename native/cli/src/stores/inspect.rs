@@ -122,13 +122,8 @@ fn backup(file: &BackupFile) -> Output {
         lines.push(format!("only keys with the prefix {:?}", header.prefix));
     }
     let enabled = if access.enabled { "" } else { "not " };
-    // Scripts depend on the piped wording.
-    let subject = match std::io::IsTerminal::is_terminal(&std::io::stdout()) {
-        true => "authentication is",
-        false => "users are",
-    };
     lines.push(format!(
-        "{}, {}; {subject} {enabled}enabled",
+        "{}, {}; authentication is {enabled}enabled",
         pluralize(users, "user"),
         pluralize(roles, "role")
     ));

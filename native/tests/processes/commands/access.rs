@@ -29,9 +29,7 @@ fn user_has_only_its_role_permissions() {
     ] {
         as_root(&cluster, &format!("access {change}"));
     }
-    // The prefix `s/` is shown as the interval from `s/` up to, but excluding, `s0`.
-    let list =
-        "users are enabled\nuser ada: shop\nuser root: root\nrole shop\n  write from s/ below s0\n";
+    let list = "authentication is enabled\nuser ada: shop\nuser root: root\nrole shop\n  write all keys with the prefix s/\n";
     assert_eq!(as_root(&cluster, "access"), list);
     // Each case is a login as `NAME:PASSWORD`, the key to write, and the expected exit status.
     for (user, key, status) in [

@@ -1,10 +1,6 @@
 //! Health problems appear in every report, and the remedies that they suggest work.
 
-use super::outcomes::run_against;
 use crate::common::Cluster;
-use raftwerk_wire::client::Status;
-use raftwerk_wire::ids::NodeId;
-use serde_json::json;
 
 const SINGLE_NODE: &str = "--listen @1 --initial-cluster 1=@1";
 const CHECK: &str = "status --check --endpoint @1";
@@ -158,26 +154,4 @@ fn nospace_alarm_is_cleared_when_member_is_removed() {
     cluster.expect_cli("alarm list --endpoint @1", "2\tNOSPACE");
     cluster.expect_change("member remove 2 --endpoint @1", SUCCESS);
     cluster.expect_cli("put a 1 --endpoint @1", SUCCESS);
-}
-
-#[test]
-fn status_finds_alarms_of_an_older_leader() {
-    let (_, text) = run_against("status --json", |request| {
-        let leader = Status {
-            node: NodeId(1),
-            leader: Some(NodeId(1)),
-            ..Status::default()
-        };
-        // The mock is an older leader, which reveals its NOSPACE alarm only through `/health`.
-        if request.contains("exclude=CORRUPT") {
-            let unhealthy = json!({"health": "false", "reason": "ALARM NOSPACE"});
-            Some((503, unhealthy.to_string()))
-        } else {
-            Some((200, json!(leader).to_string()))
-        }
-    });
-    assert!(
-        text.contains("alarm_nospace") && !text.contains("alarm_corrupt"),
-        "{text}"
-    );
 }

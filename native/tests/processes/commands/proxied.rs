@@ -10,35 +10,22 @@ use axum::body::{Bytes, to_bytes};
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode};
 use raftwerk_net::client::{Limits, request};
-use raftwerk_wire::client::Problem;
-use raftwerk_wire::problem::ErrorKind;
 use serde_json::Value;
 use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 /// Starts a proxy for a node. `intercept` gets each `METHOD PATH`, and can return a status to send
-/// instead of forwarding. Statuses 400 and 404 come with the problem that an older node would send.
+/// instead of forwarding.
 async fn proxy(
     node: String,
     intercept: impl Fn(&str) -> Option<u16> + Clone + Send + Sync + 'static,
 ) -> String {
     let forward = async move |incoming: Request| {
         let (head, body) = incoming.into_parts();
-        let mut line = format!("{} {}", head.method, head.uri.path());
-        if head.uri.to_string().contains("&keys_only") {
-            line += "?keys_only";
-        }
-        if let Some(status) = intercept(&line) {
-            let problem = [ErrorKind::BadParameter, ErrorKind::NoSuchPath]
-                .into_iter()
-                .find(|kind| kind.status() == status)
-                .map(|kind| serde_json::to_vec(&Problem::new(kind, "unknown")).unwrap());
-            return (
-                StatusCode::from_u16(status).unwrap(),
-                HeaderMap::new(),
-                Bytes::from(problem.unwrap_or_default()),
-            );
+        if let Some(status) = intercept(&format!("{} {}", head.method, head.uri.path())) {
+            let status = StatusCode::from_u16(status).unwrap();
+            return (status, HeaderMap::new(), Bytes::new());
         }
         let body = to_bytes(body, 1 << 20).await.unwrap();
         let url = format!("{node}{}", head.uri);
@@ -86,21 +73,6 @@ async fn prefix_delete_fails_definitely_only_if_nothing_was_deleted() {
         let count = format!("{deleted} keys with the prefix");
         assert!(printed.to_string().contains(&count), "{printed}");
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn prefixes_work_without_keys_only_and_transactions() {
-    let cluster = Cluster::start(1, &[]);
-    import_keys(&cluster, "p/", 130, "v");
-    let old_node = proxy(cluster.url(1), |incoming| match incoming {
-        "GET /v1/kv?keys_only" => Some(400),
-        "POST /v1/txn" => Some(404),
-        _ => None,
-    });
-    let old_node = old_node.await;
-    let printed = |args| String::from_utf8(run(&old_node, args).stdout).unwrap();
-    assert_eq!(printed(&["list", "p/12", "--keys"]).lines().count(), 10);
-    assert_eq!(printed(&["del", "p/", "--prefix"]), "deleted 130 keys\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -68,7 +68,7 @@ fn lists_are_tables_only_on_a_terminal() {
             "users\tuser/..user0\tnodes 1\tleader 1\trevision ",
             "range  interval",
         ),
-        ("member list", "1\tvoter, leads\thttp", "node  role"),
+        ("member list", "1\tvoter, leader\thttp", "node  role"),
     ] {
         assert!(output_of(&cluster, list).starts_with(piped));
         let line = format!("'{PROGRAM}' {list} --endpoint {}", cluster.url(1));

@@ -8,22 +8,16 @@ use raftwerk_wire::client::health::summary::summarize;
 use raftwerk_wire::client::health::{HealthProblem, Severity, WRITES_FAILING};
 use serde_json::{Value, json};
 
-/// Scripts depend on the piped wording, so only a terminal gets the clearer labels.
 #[rustfmt::skip]
-const PIPED_HEADER: [&str; 11] =
-    ["node", "part", "role", "term", "leader", "commit", "applied", "last", "revision", "level", "url"];
-
-#[rustfmt::skip]
-const TERMINAL_HEADER: [&str; 11] =
+const HEADER: [&str; 11] =
     ["node", "type", "role", "term", "leader", "commit", "applied", "last index", "revision", "feature level", "url"];
 
 impl Overview {
     /// The human-readable status: a summary line, the member table and one line per problem.
-    pub(super) fn render(&self, is_terminal: bool) -> String {
+    pub(super) fn render(&self) -> String {
         let problems = self.problems();
         let mut leader_summary = match self.freshest.leader {
-            Some(leader) if is_terminal => format!("the leader is node {leader}"),
-            Some(leader) => format!("node {leader} leads"),
+            Some(leader) => format!("the leader is node {leader}"),
             None => "NO LEADER: writes and linearizable reads fail".to_string(),
         };
         let failing = problems.iter().find(|it| it.kind == WRITES_FAILING);
@@ -32,7 +26,7 @@ impl Overview {
             leader_summary += &format!(", but {}", effect.replacen("Writes", "writes", 1));
         }
         let mut text = format!("cluster {}: {leader_summary}\n", self.freshest.cluster);
-        text.push_str(&table(&self.rows, is_terminal));
+        text.push_str(&table(&self.rows));
         for summary in summarize(&problems, &nodes) {
             let problem = summary.problem;
             let is_unchecked = |row: &Row| {
@@ -179,7 +173,7 @@ impl Row {
             .collect()
     }
 
-    fn cells(&self, is_terminal: bool) -> Vec<String> {
+    fn cells(&self) -> Vec<String> {
         let MemberStatus { id, url, kind, .. } = &self.member;
         let level = match self.member.level {
             // The feature level is not known yet.
@@ -191,9 +185,7 @@ impl Row {
             Ok(report) => {
                 let leader = report.leader.map_or("-".to_string(), |id| id.to_string());
                 let role = match report.exclusion {
-                    Some(_) if is_terminal => "not participating".to_string(),
-                    // Scripts depend on the older wording in piped output.
-                    Some(_) => "outside".to_string(),
+                    Some(_) => "not participating".to_string(),
                     None => report.role.clone(),
                 };
                 cells.extend([role, report.term.to_string(), leader]);
@@ -228,11 +220,6 @@ impl Row {
     }
 }
 
-pub(super) fn table(rows: &[Row], is_terminal: bool) -> String {
-    let header = if is_terminal {
-        TERMINAL_HEADER
-    } else {
-        PIPED_HEADER
-    };
-    output::table(&header, rows.iter().map(|row| row.cells(is_terminal)))
+pub(super) fn table(rows: &[Row]) -> String {
+    output::table(&HEADER, rows.iter().map(Row::cells))
 }

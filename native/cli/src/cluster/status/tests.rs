@@ -17,10 +17,6 @@ const LED_BY_1: Option<u64> = Some(1);
 const LED_BY_2: Option<u64> = Some(2);
 const NO_LEADER: Option<u64> = None;
 
-/// The `is_terminal` argument of the rendering functions.
-const ON_TERMINAL: bool = true;
-const PIPED: bool = false;
-
 const TIMEOUT_SECONDS: i64 = 1;
 
 fn member(id: u64) -> MemberStatus {
@@ -68,7 +64,7 @@ fn unreachable_member_is_marked() {
             peers: PeerReports::default(),
         },
     ];
-    let text = table(&rows, PIPED);
+    let text = table(&rows);
     let lines: Vec<&str> = text.lines().collect();
     assert!(lines[1].contains("voter  leader"), "{text}");
     assert!(lines[1].ends_with("http://h:1  (other flags)"), "{text}");
@@ -89,14 +85,11 @@ async fn non_participating_node_shows_its_reason() {
     let endpoints = Endpoints::new(&urls, TIMEOUT_SECONDS).unwrap();
     let statuses = [report(1, TERM, LED_BY_1), excluded].map(Ok);
     let overview = Overview::gather(&endpoints, urls.into_iter().zip(statuses).collect()).await;
-    let text = overview.render(PIPED);
-    // Piped output calls a node that does not participate "outside".
-    assert!(text.contains("2     voter  outside"), "{text}");
+    let text = overview.render();
     assert!(
         text.ends_with("node 2: its data directory was empty\n"),
         "{text}"
     );
-    let text = overview.render(ON_TERMINAL);
     for part in [
         "the leader is node 1",
         "last index",
@@ -129,7 +122,7 @@ async fn rolling_upgrade_is_reported() {
             ),
         ];
         let overview = Overview::gather(&endpoints, Survey::from_iter(statuses)).await;
-        let text = overview.render(PIPED);
+        let text = overview.render();
         // The notice ends with the nodes to upgrade, which is only node 1.
         let warned = text.contains("above feature level 2 is written") && text.ends_with(": 1\n");
         assert_eq!(warned, expects_notice, "{text}");
@@ -163,7 +156,7 @@ async fn warns_when_full_disks_threaten_quorum() {
         });
         let text = Overview::gather(&endpoints, statuses.collect())
             .await
-            .render(PIPED);
+            .render();
         let ids: Vec<String> = full_nodes.iter().map(ToString::to_string).collect();
         let warning = format!("disk reserves: {}. Free", ids.join(", "));
         assert_eq!(
@@ -249,7 +242,7 @@ async fn most_up_to_date_node_is_trusted() {
         ("http://h:2", Some(NodeId(2)))
     );
     assert_eq!(overview.rows.len(), 2);
-    let text = overview.render(PIPED);
+    let text = overview.render();
     assert!(text.contains("node 3 was removed"), "{text}");
     assert!(text.contains("node 1 belongs to cluster d"), "{text}");
     assert!(!overview.is_healthy());
@@ -279,11 +272,7 @@ async fn node_of_another_cluster_is_not_a_member() {
     let endpoints = Endpoints::new(&urls[..1], TIMEOUT_SECONDS).unwrap();
     let statuses = [report(1, TERM + 3, LED_BY_1), foreign].map(Ok);
     let overview = Overview::gather(&endpoints, urls.into_iter().zip(statuses).collect()).await;
-    assert!(
-        overview
-            .render(PIPED)
-            .contains("belongs to node 2 of cluster d")
-    );
+    assert!(overview.render().contains("belongs to node 2 of cluster d"));
 }
 
 /// Responds after `delay` with each of `statuses` in turn, and then keeps repeating the last.
@@ -389,7 +378,7 @@ async fn through_tunnel(connected: &[u64], change: fn(&mut Status)) -> Overview 
 #[tokio::test]
 async fn member_that_only_this_command_cannot_reach_is_not_called_down() {
     let overview = through_tunnel(&[2, 3], |status| status.disk_full = true).await;
-    let text = overview.render(PIPED);
+    let text = overview.render();
     for part in [
         "1     voter  leader",
         "2     voter  connected",
@@ -434,7 +423,7 @@ async fn every_problem_is_printed_with_its_remedy() {
     ];
     for (connected, change, expected) in cases {
         let overview = through_tunnel(connected, change).await;
-        let text = overview.render(PIPED);
+        let text = overview.render();
         assert!(text.contains(expected), "{text}");
         for problem in overview.problems() {
             let is_printed = text.contains(&problem.to_string());
@@ -450,7 +439,7 @@ async fn every_problem_is_printed_with_its_remedy() {
 async fn starting_member_is_not_told_to_start() {
     let mut overview = through_tunnel(&[2], |_| ()).await;
     overview.rows[2].report = Err(NoStatus::Failed("it is starting".into()));
-    let text = overview.render(PIPED);
+    let text = overview.render();
     let line = "node 3: it responds with an error: it is starting. Check its log";
     assert!(text.contains(line) && !text.contains("replace"), "{text}");
 }
@@ -470,9 +459,9 @@ async fn with_problems(problems: [HealthProblem; 2]) -> Overview {
 async fn failing_writes_are_in_the_first_line_and_name_the_disk() {
     let failing = failing_writes::problem(&[], &[(NodeId(2), Obstacle::Unacknowledged)]);
     let stalled = Severity::Degraded.problem("disk_stalled", "an fsync hangs", "");
-    let text = with_problems([failing, stalled]).await.render(PIPED);
+    let text = with_problems([failing, stalled]).await.render();
     assert!(
-        text.starts_with("cluster c: node 1 leads, but writes fail\n")
+        text.starts_with("cluster c: the leader is node 1, but writes fail\n")
             && text.contains("\nCRITICAL: Writes fail: node 2's disk has stalled. Check"),
         "{text}"
     );
@@ -482,7 +471,7 @@ async fn failing_writes_are_in_the_first_line_and_name_the_disk() {
 async fn equal_warnings_are_one_line_but_stay_apart_in_json() {
     let slow = Severity::Warning.problem("fsync_slow", "its fsyncs take about 2 s", "Check.");
     let overview = with_problems([slow.clone(), slow]).await;
-    let text = overview.render(PIPED);
+    let text = overview.render();
     let line = "http://h:2\nWARNING: nodes 1 and 2: fsyncs take about 2 s. Check.\n";
     assert!(text.ends_with(line), "{text}");
     assert_eq!(overview.json()["problems"][1]["node"], 2);

@@ -6,7 +6,6 @@
 use super::{grant, path};
 use crate::base::output::{Failure, print_stderr, warn};
 use crate::client::endpoints::{Endpoints, RETRY_DELAY, parse_json};
-use crate::client::older_versions;
 use hyper::body::Bytes;
 use hyper::http::{HeaderValue, Method, header};
 use raftwerk_channels::clock;
@@ -144,15 +143,8 @@ impl LeaseKeeper {
                 result => return result,
             };
             self.refresh_range().await?;
-            // The range does not know the lease. If the lease's key has moved to another range, the
-            // next iteration retries there. Otherwise the lease is probably gone. Confirm that,
-            // because an older version can report a live lease as unknown after a leader change.
-            let is_same_range = self.range.borrow().as_ref() == endpoints.range();
-            if is_same_range {
-                if !older_versions::lease_still_exists(&endpoints, &path, &failure).await {
-                    return Err(failure);
-                }
-                sleep(RETRY_DELAY).await;
+            if self.range.borrow().as_ref() == endpoints.range() {
+                return Err(failure);
             }
         }
     }

@@ -19,9 +19,7 @@ use raftwerk_kv::MAX_OPERATIONS;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{ListPage, WriteResult};
 use raftwerk_wire::encoding::percent_encode;
-use raftwerk_wire::problem::ErrorKind::{
-    AcrossRanges, Denied, NoSpace, NoSuchPath, TooLarge, TooOld,
-};
+use raftwerk_wire::problem::ErrorKind::{AcrossRanges, Denied, NoSpace, TooLarge};
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use serde_json::json;
@@ -74,7 +72,7 @@ pub async fn delete_prefix(
 /// were rejected, or if the node will not serve again.
 fn is_temporary(failure: &Failure) -> bool {
     match failure.server_error {
-        Some(kind) if kind == TooOld || NODE_ERRORS.contains(&kind) => false,
+        Some(kind) if NODE_ERRORS.contains(&kind) => false,
         Some(kind) => matches!(kind.status(), 408..=410 | 421 | 429 | 500..),
         None => failure.outcome_unknown || failure.kind == "unreachable",
     }
@@ -87,7 +85,7 @@ struct Deletion<'a> {
     undo: Undo<'a>,
     /// The revision at which each range was read for the current page.
     listed_at: BTreeMap<String, u64>,
-    /// Set once a node has rejected transactions as such, as the first release does.
+    /// Set once a node has rejected a transaction for lack of space.
     sends_single_keys: bool,
 }
 
@@ -99,11 +97,13 @@ impl Deletion<'_> {
         prefix: &[u8],
         dry_run: bool,
     ) -> Result<(), Failure> {
-        let start = format!("/v1/kv?limit=1000&prefix={}", percent_encode(prefix));
+        let start = format!(
+            "/v1/kv?limit=1000&keys_only=true&prefix={}",
+            percent_encode(prefix)
+        );
         let mut page_path = start.clone();
-        let mut keys_only = true;
         loop {
-            let response = request_page(&mut endpoints, &page_path, &mut keys_only).await?;
+            let response = request_page(&mut endpoints, &page_path).await?;
             // Listing has no side effects, so this failure never has an unknown outcome.
             let page: ListPage = parse_json(&response).map_err(|failure| Failure {
                 outcome_unknown: false,
@@ -154,7 +154,7 @@ impl Deletion<'_> {
                 }
                 match failure.server_error {
                     _ if !can_split => return Err(failure),
-                    Some(NoSuchPath | TooOld | NoSpace) => self.sends_single_keys = true,
+                    Some(NoSpace) => self.sends_single_keys = true,
                     Some(AcrossRanges | Denied | TooLarge) => {}
                     _ => return Err(failure),
                 }

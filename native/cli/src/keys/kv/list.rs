@@ -1,12 +1,12 @@
 //! `list`: keys in order.
 
 use super::age;
-use super::pages::{Pages, continuation};
-use crate::base::encoding::{bytes, decode_json_bytes, escape_bytes, shell_quote};
+use super::pages::Pages;
+use crate::base::encoding::{bytes, decode_json_bytes, escape_bytes};
 use crate::base::hints;
 use crate::base::output::{Failure, Output, emit};
 use crate::client::endpoints::Endpoints;
-use crate::client::{ClientFlags, older_versions, read_mode};
+use crate::client::{ClientFlags, read_mode};
 use clap::{ArgGroup, Args};
 use raftwerk_wire::client::{Item, ListPage, ReadMode};
 use raftwerk_wire::encoding::percent_encode;
@@ -58,16 +58,17 @@ pub struct ListFlags {
 pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> {
     let prefix = bytes(&flags.prefix, flags.base64)?;
     let path = format!(
-        "/v1/kv?prefix={}&read={}",
+        "/v1/kv?prefix={}&read={}&keys_only={}",
         percent_encode(&prefix),
-        flags.read.name()
+        flags.read.name(),
+        flags.keys
     );
     let position = match (&flags.next, &flags.after) {
         (Some(next), _) => format!("&next={}", percent_encode(next.as_bytes())),
         (_, Some(after)) => format!("&after={}", percent_encode(&bytes(after, flags.base64)?)),
         _ => String::new(),
     };
-    let mut pages = Pages::new(endpoints, path, position, flags.revision, flags.keys);
+    let mut pages = Pages::new(endpoints, path, position, flags.revision);
     let mut remaining = flags
         .limit
         .unwrap_or(if flags.all { u64::MAX } else { DEFAULT_LIMIT });
@@ -91,7 +92,12 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
             "only {DEFAULT_LIMIT} keys are shown; use --all or --limit N to see the rest"
         ));
     }
-    notes.extend(more(&page));
+    // A cursor needs no quotes in a shell.
+    notes.extend(
+        page.next
+            .iter()
+            .map(|next| format!("more follow: --next {next}")),
+    );
     Ok(Output {
         note: (!notes.is_empty()).then(|| notes.join("\n")),
         ..format_page(&page, flags)?
@@ -129,21 +135,8 @@ fn format_page(page: &ListPage, flags: &ListFlags) -> Result<Output, Failure> {
     })
 }
 
-/// The hint for fetching the next page, quoted for a shell.
-fn more(page: &ListPage) -> Option<String> {
-    let (flag, word) = continuation(page)?;
-    Some(match shell_quote(word.as_bytes()) {
-        Some(word) => format!("more follow: {flag} {word}"),
-        None => "more follow, after a key with control characters".to_string(),
-    })
-}
-
 /// Decodes an item's key.
-///
-/// # Errors
-/// An older node returned the key with lossy UTF-8 conversion.
 pub(super) fn key(item: &Item) -> Result<Vec<u8>, Failure> {
-    older_versions::check_key(item)?;
     decode_json_bytes(&item.key, item.key_base64.as_deref())
 }
 

@@ -2,7 +2,6 @@
 
 use crate::base::output::Failure;
 use crate::client::endpoints::{Endpoints, invalid_response, parse_json};
-use crate::client::older_versions;
 use hyper::body::Bytes;
 use hyper::http::{HeaderValue, Method};
 use raftwerk_net::client::Response;
@@ -22,11 +21,6 @@ pub struct Pages {
     revision: Option<u64>,
     /// The revisions of a list across groups.
     revisions: Vec<RangeRevision>,
-    /// Whether requests name `revisions`. Nodes before 0.8.0 reject that parameter, so it is sent only
-    /// once a group has changed.
-    names_revisions: bool,
-    /// Whether requests ask for keys without their values.
-    keys_only: bool,
     /// Where the first page came from.
     source: Option<Source>,
 }
@@ -44,7 +38,6 @@ impl Pages {
         path: String,
         position: String,
         revision: Option<u64>,
-        keys_only: bool,
     ) -> Pages {
         Pages {
             endpoints: endpoints.clone(),
@@ -52,8 +45,6 @@ impl Pages {
             position,
             revision,
             revisions: Vec::new(),
-            names_revisions: false,
-            keys_only,
             source: None,
         }
     }
@@ -64,9 +55,6 @@ impl Pages {
         self.advance(limit).await.map_err(|mut failure| {
             if is_started {
                 let cause = match failure.server_error {
-                    Some(ErrorKind::BadParameter) => {
-                        "the node cannot continue it at the same revisions; use an upgraded node"
-                    }
                     Some(ErrorKind::Compacted | ErrorKind::AcrossRanges) => {
                         "a compaction or key migration interrupted it; run the command again"
                     }
@@ -79,11 +67,7 @@ impl Pages {
     }
 
     async fn advance(&mut self, limit: u64) -> Result<(ListPage, Response), Failure> {
-        let (mut page, mut response) = self.fetch(limit).await?;
-        if !self.record_revisions(&page) {
-            self.names_revisions = true;
-            (page, response) = self.fetch(limit).await?;
-        }
+        let (mut page, response) = self.fetch(limit).await?;
         let source = match page.revisions[..] {
             [] => Source::Group(response.headers.get(HEADER_RANGE).cloned()),
             _ => Source::Merged,
@@ -95,13 +79,9 @@ impl Pages {
             ));
         }
         if page.more {
-            let position = continuation(&page).map(|(flag, word)| {
-                format!(
-                    "&{}={}",
-                    flag.trim_start_matches('-'),
-                    percent_encode(word.as_bytes())
-                )
-            });
+            let position = page.next.as_ref();
+            let position =
+                position.map(|next| format!("&next={}", percent_encode(next.as_bytes())));
             let position = position.filter(|position| *position != self.position);
             self.position =
                 position.ok_or_else(|| invalid_response("its cursor does not advance"))?;
@@ -117,7 +97,7 @@ impl Pages {
             self.revision
                 .map(|revision| format!("&revision={revision}")),
         );
-        if self.names_revisions {
+        if !self.revisions.is_empty() {
             let pairs = self
                 .revisions
                 .iter()
@@ -125,7 +105,7 @@ impl Pages {
             path += "&revisions=";
             path += &percent_encode(Vec::from_iter(pairs).join(",").as_bytes());
         }
-        let response = request_page(&mut self.endpoints, &path, &mut self.keys_only).await?;
+        let response = request_page(&mut self.endpoints, &path).await?;
         Ok((parse_json(&response)?, response))
     }
 
@@ -146,33 +126,9 @@ impl Pages {
     }
 }
 
-/// Requests one page of a list, and prefers the node that served it from then on. Nodes up to 0.8.0
-/// reject `keys_only`, which is then turned off.
-pub async fn request_page(
-    endpoints: &mut Endpoints,
-    path: &str,
-    keys_only: &mut bool,
-) -> Result<Response, Failure> {
-    loop {
-        let path = format!("{path}{}", if *keys_only { "&keys_only=true" } else { "" });
-        match endpoints.request(Method::GET, &path, Bytes::new()).await {
-            Ok((url, response)) => {
-                *endpoints = endpoints.preferring(url);
-                return Ok(response);
-            }
-            Err(failure) if *keys_only && failure.server_error == Some(ErrorKind::BadParameter) => {
-                *keys_only = false;
-            }
-            Err(failure) => return Err(failure),
-        }
-    }
-}
-
-/// The flag and value that select the keys after this page, if there are any.
-pub fn continuation(page: &ListPage) -> Option<(&'static str, &str)> {
-    let last = page.items.last().filter(|_| page.more)?;
-    Some(match &page.next {
-        Some(next) => ("--next", next),
-        None => older_versions::after_key(last),
-    })
+/// Requests one page of a list, and prefers the node that served it from then on.
+pub async fn request_page(endpoints: &mut Endpoints, path: &str) -> Result<Response, Failure> {
+    let (url, response) = endpoints.request(Method::GET, path, Bytes::new()).await?;
+    *endpoints = endpoints.preferring(url);
+    Ok(response)
 }
