@@ -11,8 +11,9 @@
 //! | `audit` | reports invalid records as a health problem |
 //! | `source` | reads all of this from the group `main` |
 //!
-//! Responses need no leader, and their TTL ends before any of their leases expires. Queries are
-//! never forwarded to another name server.
+//! Responses need no leader, but resolvers must not keep those of a node that may be cut off. A TTL
+//! also ends before any lease of the response expires. Queries are never forwarded to another name
+//! server.
 
 mod audit;
 mod cluster;
@@ -38,6 +39,8 @@ pub const DOMAIN: &str = "raftwerk.internal";
 pub(crate) trait DnsSource: Send + Sync + 'static {
     /// A copy of the local store, which may be stale.
     fn local_store(&self) -> impl Future<Output = Option<Store>> + Send;
+    /// Whether the local store may lack more than the last few seconds of writes.
+    fn may_be_outdated(&self) -> bool;
     /// The URLs of all members.
     fn node_urls(&self) -> impl Future<Output = Option<Vec<NodeUrls>>> + Send;
     /// A lease's remaining TTL in whole seconds, according to the leader.

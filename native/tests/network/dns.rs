@@ -181,6 +181,7 @@ fn lease_caps_ttl_and_dns_works_without_leader() {
         "db --lease $(raftwerk lease grant 200)",
         r#"{"host":"192.0.2.2"}"#,
     );
+    put("fixed", r#"{"host":"192.0.2.3"}"#);
     sh("raftwerk get /skydns/test/shop/db --read follower");
     let ttl = |n: u8, name: &str| {
         let line = sh(&format!("dig @10.9.0.{n} +noall +answer {name}.shop.test"));
@@ -190,6 +191,10 @@ fn lease_caps_ttl_and_dns_works_without_leader() {
     for n in 1..=3 {
         assert!(wait_blocking("a time to live", || ttl(n, "web").filter(|ttl| *ttl > 0)) < 200);
     }
+    let wait_for_ttl = |expected| {
+        wait_blocking("the TTL", || ttl(1, "fixed").filter(|ttl| *ttl == expected));
+    };
+    wait_for_ttl(300);
     (2..=3).for_each(|n| net.kill(n));
     wait_blocking("no leader", || {
         status(1).filter(|status| status.leader.is_none())
@@ -200,6 +205,12 @@ fn lease_caps_ttl_and_dns_works_without_leader() {
         Some(0),
         "the TTL should be 0 if no leader has reported the lease's remaining time"
     );
+    // The others may be running, and may have moved this name or added another.
+    wait_for_ttl(5);
+    assert!(sh("dig @10.9.0.1 new.shop.test").contains("SERVFAIL"));
+    net.start(2, &format!("{NODE_FLAGS} --dns 0.0.0.0:53"));
+    wait_for_ttl(300);
+    assert!(sh("dig @10.9.0.1 new.shop.test").contains("NXDOMAIN"));
 }
 
 #[test]

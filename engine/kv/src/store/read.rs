@@ -53,6 +53,24 @@ impl Store {
         }
     }
 
+    /// Up to `limit` consecutive keys that begin with `prefix`, after skipping `offset` of them. The
+    /// first key follows the last. The second result is the number of keys with that prefix.
+    pub fn range_wrapping(
+        &self,
+        prefix: &[u8],
+        offset: usize,
+        limit: usize,
+    ) -> (Vec<KeyValue>, usize) {
+        let first = self.keys.rank(|key| **key < *prefix);
+        let end = self
+            .keys
+            .rank(|key| **key < *prefix || key.starts_with(prefix));
+        let start = first + offset.checked_rem(end - first).unwrap_or(0);
+        let rows = self.keys.rows(start..end);
+        let rows = rows.chain(self.keys.rows(first..start));
+        (rows.take(limit).map(Record::item).collect(), end - first)
+    }
+
     /// Reads keys, at any revision that is not compacted.
     ///
     /// # Errors

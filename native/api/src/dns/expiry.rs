@@ -69,7 +69,7 @@ impl Expiries {
                 .is_none_or(|expiry| now >= expiry.checked_at + RETRY_DELAY)
         };
         let mut due: Vec<i64> = leases.iter().copied().filter(is_due).collect();
-        due.sort_by_key(|lease| known.get(lease).map(|expiry| expiry.not_before));
+        due.sort_by_cached_key(|lease| known.get(lease).map(|expiry| expiry.not_before));
         due.truncate(MAX_LOOKUPS);
         // Record the check now, so that concurrent queries do not ask the leader about the same
         // leases.

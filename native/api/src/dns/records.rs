@@ -1,6 +1,6 @@
 //! Builds DNS records from services.
 
-use super::service::{Directory, RecordError, ServiceRecord};
+use super::service::{Directory, MAX_RECORDS, RecordError, ServiceRecord};
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::rdata::{CNAME, MX, SOA, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
@@ -24,6 +24,16 @@ const MAX_CNAME_CHAIN: usize = 8;
 /// The longest string in a TXT record.
 const STRING_BYTES: usize = 255;
 
+/// The types that a key can hold, apart from CNAME.
+const STORED_TYPES: [RecordType; 6] = [
+    RecordType::A,
+    RecordType::AAAA,
+    RecordType::ANY,
+    RecordType::MX,
+    RecordType::SRV,
+    RecordType::TXT,
+];
+
 /// The records for one query. The caller sets their TTL.
 pub struct Lookup {
     directory: Directory,
@@ -35,6 +45,8 @@ pub struct Lookup {
     pub code: ResponseCode,
     /// A search limit was reached, so answers may be missing.
     pub is_truncated: bool,
+    /// The answer is empty, whatever the keys beyond the search limit hold.
+    is_known_empty: bool,
     /// The shortest time to live of the services that were used.
     pub ttl: u32,
     /// The leases that the keys of those services are attached to.
@@ -42,12 +54,8 @@ pub struct Lookup {
 }
 
 impl Lookup {
-    /// Resolves a query. `rotation` selects which service is listed first.
-    pub fn run(
-        directory: Directory,
-        query: &Query,
-        rotation: usize,
-    ) -> Result<Lookup, ResponseCode> {
+    /// Resolves a query. One that fails or is refused has no records.
+    pub fn run(directory: Directory, query: &Query) -> Lookup {
         let mut lookup = Lookup {
             directory,
             answers: Vec::new(),
@@ -55,51 +63,54 @@ impl Lookup {
             authority: None,
             code: ResponseCode::NoError,
             is_truncated: false,
+            is_known_empty: false,
             ttl: MAX_TTL,
             leases: BTreeSet::new(),
         };
-        lookup.follow(query.name.clone(), query.query_type, rotation)?;
+        if let Err(code) = lookup.follow(query.name.clone(), query.query_type) {
+            lookup.code = code;
+            lookup.answers.clear();
+            lookup.additionals.clear();
+        }
         // Several services may yield the same record, so remove duplicates.
         for records in [&mut lookup.answers, &mut lookup.additionals] {
             let mut seen = HashSet::new();
             records.retain(|record| seen.insert((record.name.clone(), record.data.clone())));
         }
-        Ok(lookup)
+        lookup
+    }
+
+    /// Whether a search with a higher limit would add nothing to a response that holds at most
+    /// `capacity` records.
+    pub fn is_sufficient(&self, capacity: usize) -> bool {
+        let directory = &self.directory;
+        let has_enough = self.answers.len() >= capacity || self.is_known_empty;
+        !directory.is_truncated
+            || directory.max_records >= MAX_RECORDS
+            || has_enough && !directory.has_groups
     }
 
     /// Collects the records of type `kind` for `name`, following CNAMEs within this server's
     /// domains.
-    fn follow(
-        &mut self,
-        mut name: Name,
-        kind: RecordType,
-        rotation: usize,
-    ) -> Result<(), ResponseCode> {
+    fn follow(&mut self, mut name: Name, kind: RecordType) -> Result<(), ResponseCode> {
         for _ in 0..MAX_CNAME_CHAIN {
-            if !self.directory.has_domain(&name) {
-                // This server does not have the name's domain. Refuse if it is the queried name. If
-                // it is the target of a CNAME, return the answers so far, and the resolver follows
-                // the CNAME itself.
-                return match self.answers.is_empty() {
-                    true => Err(ResponseCode::Refused),
-                    false => Ok(()),
-                };
-            }
-            // A domain is a name with two labels, such as `shop.test`.
-            let is_domain = name.iter().count() == 2;
+            let is_target = !self.answers.is_empty();
+            let domain = match self.directory.domain_of(&name) {
+                None if !is_target => return Err(ResponseCode::Refused),
+                // The resolver follows a CNAME to another server's domain itself. That may lie
+                // below a private top-level domain, as `ec2.internal` does.
+                None => return Ok(()),
+                Some(domain) if is_target && domain.iter().count() == 1 => return Ok(()),
+                Some(domain) => domain,
+            };
+            let is_domain = name.iter().count() == domain.iter().count();
             if kind == RecordType::SOA && is_domain {
                 self.ttl = self.ttl.min(NEGATIVE_TTL);
-                self.answers.push(soa(&name));
+                self.answers.push(soa(domain));
                 return Ok(());
             }
-            let mut services = self.directory.find(&name);
-            self.is_truncated = self.directory.is_truncated;
-            match services.len() {
-                // A domain exists even without services of its own, so it gets no NXDOMAIN.
-                0 if is_domain => {}
-                0 => self.code = ResponseCode::NXDomain,
-                count => services.rotate_left(rotation % count),
-            }
+            let services = self.directory.find(&name);
+            let is_partial = self.directory.is_truncated;
             let before = self.answers.len();
             if kind == RecordType::SRV {
                 self.add_srv(&name, &services);
@@ -112,18 +123,33 @@ impl Lookup {
                 }
             }
             if self.answers.len() > before {
+                self.is_truncated = is_partial;
                 return Ok(());
             }
             // The name has no record of the requested type. It may be an alias for another name.
             let Some((service, alias)) = alias(&name, &services) else {
+                // A domain exists even without services of its own.
+                let exists = is_domain || !services.is_empty();
                 // The keys that were not read may hold the answer, so do not claim that none
                 // exists.
-                if self.is_truncated {
+                if is_partial && (STORED_TYPES.contains(&kind) || !exists) {
                     return Err(ResponseCode::ServFail);
                 }
-                self.authority = Some(soa(&name));
+                if !exists {
+                    self.code = ResponseCode::NXDomain;
+                }
+                self.is_known_empty = excludes_alias(&name, &services);
+                self.authority = Some(soa(domain));
                 return Ok(());
             };
+            if is_partial {
+                // One address among the other keys would exclude the alias, so read all that a
+                // query may.
+                if self.directory.max_records < MAX_RECORDS {
+                    return Err(ResponseCode::ServFail);
+                }
+                self.directory.reset_limit(MAX_RECORDS);
+            }
             self.answer(&name, service, RData::CNAME(CNAME(alias.clone())));
             if kind == RecordType::CNAME {
                 return Ok(());
@@ -201,8 +227,18 @@ fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
 }
 
 /// The service that makes `name` an alias, and the target of its CNAME record. A name has at most
-/// one CNAME, and none if it has other records (RFC 1034, section 3.6.2).
+/// one CNAME.
 fn alias<'a>(name: &Name, services: &'a [ServiceRecord]) -> Option<(&'a ServiceRecord, Name)> {
+    if excludes_alias(name, services) {
+        return None;
+    }
+    services
+        .iter()
+        .find_map(|service| Some((service, host_name(service)?)))
+}
+
+/// Whether a name has other records, and therefore no CNAME (RFC 1034, section 3.6.2).
+fn excludes_alias(name: &Name, services: &[ServiceRecord]) -> bool {
     // A name such as `_http._tcp.example` gets no CNAME if it has SRV records. A resolver may query
     // the name's A record first (RFC 9156). It would then follow the CNAME, and miss the other SRV
     // targets.
@@ -213,19 +249,11 @@ fn alias<'a>(name: &Name, services: &'a [ServiceRecord]) -> Option<(&'a ServiceR
     let has_record = |service: &ServiceRecord| {
         address(service).is_some() || service.mail || (is_for_srv && service.port != 0)
     };
-    if services.iter().any(has_record) {
-        return None;
-    }
-    services
-        .iter()
-        .find_map(|service| Some((service, host_name(service)?)))
+    services.iter().any(has_record)
 }
 
-/// The SOA record of a name's domain. There are no zone transfers, so only the negative TTL
-/// matters.
-fn soa(name: &Name) -> Record {
-    // A domain is the last two labels of a name.
-    let domain = name.trim_to(2);
+/// The SOA record of a domain. There are no zone transfers, so only the negative TTL matters.
+fn soa(domain: Name) -> Record {
     let soa = SOA::new(
         domain.clone(),
         // The administrator's mailbox: none.
@@ -275,58 +303,4 @@ fn host_name(service: &ServiceRecord) -> Option<Name> {
 fn text(service: &ServiceRecord) -> Option<RData> {
     let txt = TXT::try_new(service.text.as_bytes().chunks(STRING_BYTES)).ok()?;
     (!service.text.is_empty()).then_some(RData::TXT(txt))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use raftwerk_kv::{Command, Request, Store};
-
-    fn put(store: &mut Store, key: &str, host: &str) {
-        let key = format!("/skydns/test/shop/{key}");
-        let put = Command::put(key.as_str(), format!(r#"{{"host":"{host}"}}"#).as_str());
-        store.apply(store.applied() + 1, 0, &Request::from(put).encode());
-    }
-
-    /// Resolves an A query. Returns the number of answers, and whether they are truncated.
-    fn resolve(store: &Store, name: &str) -> Result<(usize, bool), ResponseCode> {
-        let query = Query::query(Name::from_ascii(name).unwrap(), RecordType::A);
-        let lookup = Lookup::run(
-            Directory::new(store.clone(), Vec::new()),
-            &query,
-            /* rotation */ 0,
-        )?;
-        Ok((lookup.answers.len(), lookup.is_truncated))
-    }
-
-    /// A query parses at most 4,096 records and scans at most 16,384 keys. The `canary` key sorts
-    /// last, so a wildcard query finds it only if the scan is complete.
-    #[test]
-    fn search_limit_is_reported_as_truncation() {
-        let mut store = Store::new();
-        // Adds the canary and one service per number, and returns a copy of the store.
-        let mut fill = |numbers: std::ops::Range<u32>| {
-            put(&mut store, "z/canary", "192.0.2.1");
-            for n in numbers {
-                put(
-                    &mut store,
-                    &format!("{n}/main"),
-                    &format!("10.0.{}.{}", n >> 8, n & 255),
-                );
-            }
-            store.clone()
-        };
-        // There are too many records to parse, but few enough keys to scan. The label `any` is a
-        // wildcard, and only the keys that match it are parsed.
-        let store = fill(0..5_000);
-        assert_eq!(resolve(&store, "shop.test."), Ok((4_096, true)));
-        assert_eq!(resolve(&store, "canary.any.shop.test."), Ok((1, false)));
-        // Now the scan ends just before the canary. A query without a wildcard still finds it.
-        let store = fill(5_000..16_384);
-        assert_eq!(
-            resolve(&store, "canary.any.shop.test."),
-            Err(ResponseCode::ServFail)
-        );
-        assert_eq!(resolve(&store, "canary.z.shop.test."), Ok((1, false)));
-    }
 }

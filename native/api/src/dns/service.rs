@@ -10,11 +10,17 @@ use serde_json::{Map, Value};
 
 pub const ROOT: &str = "/skydns";
 
-/// The maximum number of keys scanned for one query.
-const MAX_SCANNED_KEYS: usize = 16_384;
+/// The maximum number of values parsed for one name. More addresses would not fit in a message.
+pub const MAX_RECORDS: usize = 4_096;
 
-/// The maximum number of values parsed for one query. More addresses would not fit in a message.
-const MAX_RECORDS: usize = 4_096;
+/// A search may scan this many keys for each value that it may parse. A wildcard skips some.
+const KEYS_PER_RECORD: usize = 4;
+
+/// The top-level names of private networks (RFC 6762, appendix G), and a common default of routers.
+#[rustfmt::skip]
+const PRIVATE_DOMAINS: [&str; 7] = [
+    "corp", "home", "internal", "intranet", "lan", "localdomain", "private",
+];
 
 /// The longest value that is read as a record.
 pub const RECORD_BYTES: usize = 4 << 10;
@@ -103,31 +109,49 @@ pub fn key_of(name: &str) -> String {
 }
 
 /// Looks up services for one query, within that query's scan limits.
+#[derive(Clone)]
 pub struct Directory {
     store: Store,
     /// The services of the cluster's own nodes.
     built_in: Vec<ServiceRecord>,
+    /// Selects the keys that a limited search reads, and the service that is listed first.
+    rotation: usize,
+    /// The limit on parsed values.
+    pub max_records: usize,
     /// How many more keys the query may scan, and how many more values it may parse.
     keys_left: usize,
     records_left: usize,
     /// A search has reached a limit, so services may be missing.
     pub is_truncated: bool,
+    /// A service has named a group, so a missing service may exclude those that were found.
+    pub has_groups: bool,
 }
 
 impl Directory {
-    pub fn new(store: Store, built_in: Vec<ServiceRecord>) -> Directory {
+    pub fn new(store: Store, built_in: Vec<ServiceRecord>, rotation: usize) -> Directory {
         Directory {
             store,
             built_in,
-            keys_left: MAX_SCANNED_KEYS,
+            rotation,
+            max_records: MAX_RECORDS,
+            keys_left: MAX_RECORDS * KEYS_PER_RECORD,
             records_left: MAX_RECORDS,
             is_truncated: false,
+            has_groups: false,
         }
+    }
+
+    /// Lets the following searches parse `max_records` values in total.
+    pub fn reset_limit(&mut self, max_records: usize) {
+        self.max_records = max_records;
+        self.records_left = max_records;
+        self.keys_left = max_records * KEYS_PER_RECORD;
+        self.is_truncated = false;
     }
 
     /// The services that match a name.
     pub fn find(&mut self, name: &Name) -> Vec<ServiceRecord> {
-        if !self.has_domain(name) {
+        if self.domain_of(name).is_none() {
             return Vec::new();
         }
         let key = key_of(&name.to_ascii());
@@ -137,11 +161,13 @@ impl Directory {
         // `/skydns/test/shop/a/db`.
         let fixed: Vec<&str> = key.split('/').take_while(|label| !is_wild(label)).collect();
         let prefix = fixed.join("/") + "/";
-        let page = self.store.range(prefix.as_bytes(), None, self.keys_left);
-        let mut items = page.items;
+        let (mut items, count) =
+            self.store
+                .range_wrapping(prefix.as_bytes(), self.rotation, self.keys_left);
+        self.is_truncated |= items.len() < count;
         self.keys_left -= items.len();
         // If there are no keys below the name, use the key of the name itself.
-        if items.is_empty() && !page.more {
+        if count == 0 {
             items.extend(self.store.get(key.as_bytes()));
         }
         // A key matches if it starts with the segments of `key`, where a wildcard matches any
@@ -155,9 +181,11 @@ impl Directory {
             })
         };
         items.retain(|item| matches(&item.key));
-        self.is_truncated |= page.more || items.len() > self.records_left;
+        self.is_truncated |= items.len() > self.records_left;
         items.truncate(self.records_left);
         self.records_left -= items.len();
+        // Rotating the keys would favor a service that follows many invalid or unmatched ones.
+        items.sort_by(|a, b| a.key.cmp(&b.key));
         let built_in = self
             .built_in
             .iter()
@@ -165,34 +193,52 @@ impl Directory {
         let stored = items
             .iter()
             .filter_map(|item| ServiceRecord::read(item).ok());
-        one_group(stored.chain(built_in.cloned()).collect())
+        let services = Vec::from_iter(stored.chain(built_in.cloned()));
+        self.has_groups |= services.iter().any(|service| !service.group.is_empty());
+        let mut services = one_group(services);
+        let first = self.rotation.checked_rem(services.len()).unwrap_or(0);
+        services.rotate_left(first);
+        services
     }
 
-    /// Whether this server has any key in the name's domain, which is its last two labels.
-    pub fn has_domain(&self, name: &Name) -> bool {
-        // This server is never authoritative for a top-level domain.
-        if name.iter().count() < 2 {
-            return false;
+    /// The domain in which this server answers for a name: its last two labels if they have a key,
+    /// or else a private top-level domain that has one.
+    pub fn domain_of(&self, name: &Name) -> Option<Name> {
+        let domain = name.trim_to(2);
+        if domain.iter().count() == 2 && self.has_domain(&domain) {
+            return Some(domain);
         }
-        let key = key_of(&name.trim_to(2).to_ascii());
+        let top_level = name.trim_to(1);
+        let key = key_of(&top_level.to_ascii());
+        let is_private = PRIVATE_DOMAINS.iter().any(|label| key_of(label) == key);
+        // `register` stores its records in the built-in domain, also on a network whose other
+        // names below `internal` belong to another server.
+        let built_in = key_of(super::DOMAIN);
+        let exempt_count = match built_in.starts_with(&key) {
+            true => self.count_keys(&built_in),
+            false => 0,
+        };
+        (is_private && self.count_keys(&key) > exempt_count).then_some(top_level)
+    }
+
+    /// Whether this server has a domain of two labels.
+    fn has_domain(&self, domain: &Name) -> bool {
+        let key = key_of(&domain.to_ascii());
         // PTR records are not supported. If a stray key made this server claim a reverse lookup
         // domain, it would answer NXDOMAIN for all other addresses.
         if key == key_of("in-addr.arpa") || key == key_of("ip6.arpa") {
             return false;
         }
-        // The domain of the cluster's own nodes always exists. Any other needs a key at or below
-        // it.
-        key == key_of(super::DOMAIN)
-            || self.store.get(key.as_bytes()).is_some()
-            || !self
-                .store
-                .range(
-                    (key + "/").as_bytes(),
-                    /* after */ None,
-                    /* limit */ 1,
-                )
-                .items
-                .is_empty()
+        // The domain of the cluster's own nodes always exists.
+        key == key_of(super::DOMAIN) || self.count_keys(&key) > 0
+    }
+
+    /// The number of keys at or below a name's key.
+    fn count_keys(&self, key: &str) -> usize {
+        let prefix = format!("{key}/");
+        let (_, below) =
+            (self.store).range_wrapping(prefix.as_bytes(), /* offset */ 0, /* limit */ 0);
+        below + usize::from(self.store.get(key.as_bytes()).is_some())
     }
 }
 

@@ -184,6 +184,10 @@ mod tests {
             None
         }
 
+        fn may_be_outdated(&self) -> bool {
+            true
+        }
+
         async fn node_urls(&self) -> Option<Vec<NodeUrls>> {
             None
         }

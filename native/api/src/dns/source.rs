@@ -2,27 +2,77 @@
 
 use super::{DnsSource, NodeUrls, Sockets, audit};
 use crate::service::group::{GroupHandle, RequestContext};
+use raftwerk_channels::leadership::wait_for_leader;
 use raftwerk_kv::Store;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// An ordinary election finds a leader within this time.
+const ELECTION_TIME: Duration = Duration::from_secs(3);
+
+/// The pause after a failed attempt to catch up with the leader.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Serves DNS if `--dns` is set. Never returns.
 pub(crate) async fn serve(main: &Arc<GroupHandle>, sockets: Option<Sockets>) {
-    match sockets {
-        Some(sockets) => _ = tokio::join!(sockets.serve(Arc::clone(main)), audit::run(main)),
-        None => std::future::pending().await,
+    let Some(sockets) = sockets else {
+        return std::future::pending().await;
+    };
+    let source = Arc::new(MainGroup {
+        main: Arc::clone(main),
+        may_be_outdated: AtomicBool::new(true),
+    });
+    tokio::join!(
+        sockets.serve(Arc::clone(&source)),
+        source.follow_leader(),
+        audit::run(main)
+    );
+}
+
+struct MainGroup {
+    main: Arc<GroupHandle>,
+    may_be_outdated: AtomicBool,
+}
+
+impl MainGroup {
+    /// Maintains `may_be_outdated` until the event loop ends.
+    async fn follow_leader(&self) {
+        let mut updates = self.main.leader.clone();
+        loop {
+            wait_for_leader(&mut updates).await;
+            // A node that returns knows its leader before it has the writes that it missed.
+            if self.main.barrier(RequestContext::NODE).await.is_err() {
+                sleep(RETRY_DELAY).await;
+                continue;
+            }
+            self.may_be_outdated.store(false, Relaxed);
+            while (updates.wait_for(|known| known.leader.is_none()).await).is_ok() {
+                let elected = timeout(ELECTION_TIME, wait_for_leader(&mut updates));
+                if elected.await.is_err() {
+                    break;
+                }
+            }
+            self.may_be_outdated.store(true, Relaxed);
+        }
     }
 }
 
-impl DnsSource for GroupHandle {
+impl DnsSource for MainGroup {
     async fn local_store(&self) -> Option<Store> {
-        self.node.check_admitted(/* forwarded */ false).ok()?;
-        self.try_stale_store().await
+        self.main.node.check_admitted(/* forwarded */ false).ok()?;
+        self.main.try_stale_store().await
+    }
+
+    fn may_be_outdated(&self) -> bool {
+        self.may_be_outdated.load(Relaxed)
     }
 
     async fn node_urls(&self) -> Option<Vec<NodeUrls>> {
-        let members = self.status().await.ok()?.members;
-        let settings = self.node.settings();
+        let members = self.main.status().await.ok()?.members;
+        let settings = self.main.node.settings();
         let nodes = members.iter().filter_map(|member| {
             let id = member.id;
             let peer = PeerUrl::parse(&member.url).ok()?;
@@ -39,8 +89,9 @@ impl DnsSource for GroupHandle {
 
     async fn seconds_left(&self, lease: i64) -> Option<u64> {
         // Only the leader tracks TTLs, so give up at once if there is none.
-        self.leader.borrow().leader?;
+        self.main.leader.borrow().leader?;
         let seconds = self
+            .main
             .lease_time(RequestContext::NODE, lease)
             .await
             .ok()?
