@@ -8,12 +8,16 @@ pub const OBSERVE_RELAYS: usize = 64;
 /// During shutdown, an idle connection stays open this long, because a request may be in flight.
 pub const LAST_REQUEST_GRACE: Duration = Duration::from_millis(25);
 
-/// The client connections that are allowed regardless of free memory. A low file descriptor limit
-/// reduces them (`open_files`).
+/// The client connections that are allowed regardless of free memory, unless watches have used that
+/// up. A low file descriptor limit reduces them (`open_files`).
 pub const CONNECTIONS: usize = 2_048;
 
 /// Each further connection needs this much free memory, about twice the size of its full buffers.
 pub const CONNECTION_HEADROOM_BYTES: u64 = 512 << 10;
+
+/// Once watches have used up the memory, each client connection without a stream needs this much of
+/// what is left, about twice the size of an idle one.
+pub const IDLE_CONNECTION_HEADROOM_BYTES: u64 = 64 << 10;
 
 /// The kernel starts to probe a connection after this long without traffic, to detect a dead client.
 pub const TCP_KEEPALIVE_TIME: Duration = Duration::from_secs(127);

@@ -9,6 +9,8 @@ use raftwerk_net::client::channel::{CallError, Requests, Responses};
 use raftwerk_net::grpc::Code;
 use raftwerk_net::limits::WATCHES;
 use rustix::process::Signal;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const WATCH: &str = "etcdserverpb.Watch/Watch";
@@ -187,20 +189,49 @@ async fn watches_are_refused_before_they_fill_a_node() {
     );
 
     // A client that resumes its watches is sent to the other node instead.
-    let (mut requests, mut responses) = client.try_grpc(WATCH).await.unwrap();
-    let error = loop {
-        count += 1;
-        requests.send(&watch(long_key(count), 3)).await;
-        match timeout(TIMEOUT, responses.next()).await.unwrap() {
-            Ok(created) => assert!(
-                !pb::WatchResponse::decode(created.unwrap())
-                    .unwrap()
-                    .canceled
-            ),
-            Err(error) => break error,
+    // If it keeps returning, it has found no room there, and is told of the refusal.
+    let mut ended_streams = 0;
+    wait_for("a cancelled watch", async || {
+        let (mut requests, mut responses) = client.try_grpc(WATCH).await.unwrap();
+        loop {
+            count += 1;
+            requests.send(&watch(long_key(count), 3)).await;
+            match timeout(TIMEOUT, responses.next()).await.unwrap() {
+                Ok(created) => {
+                    if pb::WatchResponse::decode(created.unwrap()).unwrap().canceled {
+                        break true;
+                    }
+                }
+                Err(error) => {
+                    assert!(matches!(error, CallError::Status(status) if status.code == Code::Unavailable));
+                    ended_streams += 1;
+                    break false;
+                }
+            }
         }
+    })
+    .await;
+    assert!(ended_streams > 0);
+
+    // A pooling client would keep the connection of a refused HTTP watch, so the node closes it.
+    let mut accepted = Vec::new();
+    let mut refused = loop {
+        let address = cluster.url(1).replace("http://", "");
+        let mut socket = TcpStream::connect(&address).await.unwrap();
+        let request = format!("GET /v1/watch?key=a HTTP/1.1\r\nHost: {address}\r\n\r\n");
+        socket.write_all(request.as_bytes()).await.unwrap();
+        let mut status_line = [0; 12];
+        socket.read_exact(&mut status_line).await.unwrap();
+        if status_line == *b"HTTP/1.1 503" {
+            break socket;
+        }
+        accepted.push(socket);
     };
-    assert!(matches!(error, CallError::Status(status) if status.code == Code::Unavailable));
+    let mut rest = Vec::new();
+    timeout(TIMEOUT, refused.read_to_end(&mut rest))
+        .await
+        .unwrap()
+        .unwrap();
 
     // A stream without a watch would keep its connection beyond the limit, so it ends.
     let mut admitted = Vec::new();

@@ -18,6 +18,7 @@ use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
 use prost::Message;
 use raftwerk_kv::{Compacted, Keys, Range, Watch};
+use raftwerk_net::budget::share;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_net::time_slice;
 use raftwerk_node::settings::Settings;
@@ -48,6 +49,9 @@ const WATCHES_PER_STEP: usize = 256;
 
 /// A client that has moved to this node resumes its watches within this time.
 const RESUME_TIME: Duration = Duration::from_secs(30);
+
+/// A client that finds no member with memory opens its next stream within this time.
+const RETRY_TIME: Duration = Duration::from_secs(5);
 
 /// Like [`BUSY`], but with the code after which clients open a new stream.
 const TRY_ELSEWHERE: Status = Code::Unavailable.with_static("etcdserver: too many requests");
@@ -374,19 +378,20 @@ impl WatchStream {
         })
     }
 
-    /// Whether the client seems to have just moved here, and another member is available.
+    /// Whether the client seems to have just moved here, and another member may have room for it.
     fn may_resume_elsewhere(&self) -> bool {
-        if self
-            .resuming_since
-            .is_none_or(|since| since.elapsed() > RESUME_TIME)
-        {
+        let age = self.resuming_since.map(|since| since.elapsed());
+        let Some(age) = age.filter(|age| *age <= RESUME_TIME) else {
             return false;
-        }
+        };
         let node = &self.call.group.node;
-        node.peers
-            .links
-            .ids()
-            .any(|peer| node.is_connected_to(peer))
+        let peers = node.peers.links.ids();
+        let others = peers.filter(|peer| node.is_connected_to(*peer)).count() as u32;
+        // A client whose endpoints are all full would go round them forever, each time with a new
+        // stream. One that stays away for much longer than a round had found room, so this is its
+        // next move.
+        let round = age * (others + 1);
+        others > 0 && share::record_watch_refusal(RETRY_TIME + 2 * round) < RESUME_TIME
     }
 
     fn remove(&mut self, id: i64) -> Option<OpenWatch> {

@@ -40,6 +40,8 @@ pub(super) struct Share {
     pub unread: UnreadResponses,
     /// The first and last input since the client was last silent. See [`responsive_for`].
     input: Mutex<Option<Range<Instant>>>,
+    /// The first and last of the latest refusals. See [`record_watch_refusal`].
+    watch_refusals: Mutex<Option<Range<Instant>>>,
 }
 
 /// Serves a connection with a share of its own.
@@ -83,12 +85,23 @@ pub(crate) fn is_blocking_requests() -> bool {
 
 /// Records that the client has sent something while [`is_blocking_requests`].
 pub(crate) fn record_input() {
-    with(|share| {
-        let mut input = share.input.lock();
-        let now = Instant::now();
-        let recent = input.take().filter(|input| now - input.end < SILENCE);
-        *input = Some(recent.map_or(now, |input| input.start)..now);
-    });
+    with(|share| extend(&mut share.input.lock(), Instant::now(), SILENCE));
+}
+
+/// Records that a watch of the current connection was refused, and returns for how long that has
+/// kept happening without a `pause`.
+#[must_use]
+pub fn record_watch_refusal(pause: Duration) -> Duration {
+    let record = |share: &Share| extend(&mut share.watch_refusals.lock(), Instant::now(), pause);
+    with(record).unwrap_or_default()
+}
+
+/// Extends a series of events to `now`, or begins a new one after a `pause`. Returns its length.
+fn extend(series: &mut Option<Range<Instant>>, now: Instant, pause: Duration) -> Duration {
+    let recent = series.take().filter(|series| now - series.end < pause);
+    let start = recent.map_or(now, |series| series.start);
+    *series = Some(start..now);
+    now - start
 }
 
 /// How long the client has kept sending data or answering pings, or zero if it is silent now.
@@ -98,4 +111,20 @@ pub(crate) fn responsive_for() -> Duration {
         .flatten()
         .filter(|input| input.end.elapsed() < SILENCE);
     recent.map_or(Duration::ZERO, |input| pace::since(input.start))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn series_ends_after_a_pause() {
+        let start = Instant::now();
+        let mut series = None;
+        for (at, length) in [(0, 0), (4, 4), (8, 8), (13, 0), (14, 1)] {
+            let now = start + Duration::from_secs(at);
+            let found = extend(&mut series, now, Duration::from_secs(5));
+            assert_eq!(found.as_secs(), length);
+        }
+    }
 }

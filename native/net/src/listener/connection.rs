@@ -324,13 +324,16 @@ impl Context {
                 response = response.map(|events| self.hangup.clone().end_after_disconnect(events));
             }
             self.state.set_busy(false);
-            // Close the connection after this response in three cases:
+            // Close the connection after this response in four cases:
             // - It was accepted beyond the client limit, so permits are scarce.
             // - It carries server-sent events.
+            // - Its request fails while watches are refused, so its memory is needed.
             // - The node is shutting down. The client then sends its next request to another node,
             //   instead of racing with the shutdown here.
             let is_shutting_down = *self.phases.borrow() >= ShutdownPhase::Draining;
-            if self.was_accepted_over_limit || has_events || is_shutting_down {
+            let is_refused = response.status() == StatusCode::SERVICE_UNAVAILABLE
+                && self.permits.capacity.watches.is_active();
+            if self.was_accepted_over_limit || has_events || is_refused || is_shutting_down {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);
             }

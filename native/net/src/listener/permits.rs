@@ -12,11 +12,16 @@
 //!   while that lasts, which frees its client permit. While memory is plentiful, any connection may
 //!   use that allowance.
 //! - Connections with watches leave half of the client permits to others.
+//! - Once watches are refused, the remaining memory limits the client permits too. Otherwise the
+//!   refused clients' connections would fill it. Those are evicted without having to be idle.
 //!
 //! A pool that leaks connections therefore loses its oldest ones, instead of locking out other
 //! clients.
 
-use crate::limits::{CONNECTION_HEADROOM_BYTES, IDLE_CLOSED_AFTER, PERMIT_WAIT, WATCHES};
+use crate::limits::{
+    CONNECTION_HEADROOM_BYTES, IDLE_CLOSED_AFTER, IDLE_CONNECTION_HEADROOM_BYTES, PERMIT_WAIT,
+    WATCHES,
+};
 use crate::open_files::SocketLimits;
 use crate::pace::{Capacity, Memory};
 use crate::rejections::Limit;
@@ -85,6 +90,9 @@ struct PermitTable {
     watching_count: usize,
     /// How many further connections the free memory allows, or did when they were opened.
     allowance: usize,
+    /// The limit on client connections without a stream, from a refused watch until memory is no
+    /// longer high.
+    crowded_limit: Option<usize>,
 }
 
 /// The activity of one connection, from which idleness is determined.
@@ -96,6 +104,8 @@ pub struct ConnectionState {
     reserved: AtomicBool,
     stream_count: AtomicUsize,
     watch_count: AtomicUsize,
+    /// Whether it has ever asked for a watch stream.
+    has_watched: AtomicBool,
     /// The permit of a WebSocket, which has no response body to hold it.
     websocket: Mutex<Option<StreamPermit>>,
     /// A request is in progress, or the connection is a WebSocket.
@@ -165,6 +175,7 @@ impl Permits {
             reserved: AtomicBool::new(is_reserved),
             stream_count: AtomicUsize::new(0),
             watch_count: AtomicUsize::new(0),
+            has_watched: AtomicBool::new(false),
             websocket: Mutex::default(),
             busy: AtomicBool::new(false),
             writing: AtomicBool::new(false),
@@ -194,7 +205,7 @@ impl Permits {
                     return true;
                 }
                 // An evicted connection frees its permit soon, so that is always worth waiting for.
-                let has_evicted = table.evict_longest_idle();
+                let has_evicted = table.evict_longest_idle(self.capacity.watches.is_active());
                 if !has_evicted {
                     self.capacity.connections.report();
                 }
@@ -218,6 +229,7 @@ impl Permits {
         state: &Arc<ConnectionState>,
         kind: Endless,
     ) -> Option<StreamPermit> {
+        state.has_watched.fetch_or(kind == Endless::Watch, Relaxed);
         let mut table = self.table.lock();
         if state.stream_count.load(Relaxed) == 0
             && table.streaming_count >= self.max_clients + WATCHES
@@ -259,14 +271,33 @@ impl Permits {
         };
         table.allowance = affordable_count.min(WATCHES).max(kept_count);
         let extra_count = table.streaming_count.saturating_add(table.allowance);
-        client_count < self.max_clients + extra_count.min(self.max_extra)
+        self.fits_beside_watches(table, memory)
+            && client_count < self.max_clients + extra_count.min(self.max_extra)
+    }
+
+    /// Whether the memory that watches have left allows another connection without a stream.
+    fn fits_beside_watches(&self, table: &mut PermitTable, memory: Memory) -> bool {
+        let is_crowded =
+            self.capacity.watches.is_active() || table.crowded_limit.is_some() && memory.is_high;
+        let is_measured = memory.headroom > 0;
+        let count = (table.open.len() - table.reserved_count).saturating_sub(table.streaming_count);
+        table.crowded_limit = (is_crowded && is_measured).then(|| {
+            let affordable_count = (memory.headroom / IDLE_CONNECTION_HEADROOM_BYTES) as usize;
+            // Like the allowance, this limit falls only as connections close.
+            let previous = table.crowded_limit.unwrap_or(usize::MAX);
+            affordable_count.max(previous.min(count + SPARE_CONNECTIONS))
+        });
+        table.crowded_limit.is_none_or(|limit| count < limit)
     }
 }
 
 impl PermitTable {
     /// Tells the longest idle client connection to close. Returns false if none is idle.
-    fn evict_longest_idle(&self) -> bool {
-        let idle = self.open.values().filter(|state| state.is_idle());
+    fn evict_longest_idle(&self, refuses_watches: bool) -> bool {
+        let idle = self
+            .open
+            .values()
+            .filter(|state| state.is_idle(refuses_watches));
         let longest = idle.min_by_key(|state| state.last_activity_ms.load(Relaxed));
         let Some(state) = longest else {
             return false;
@@ -322,14 +353,15 @@ impl ConnectionState {
     }
 
     /// Whether the connection can be evicted. A client that sends requests back to back is never
-    /// idle.
-    fn is_idle(&self) -> bool {
+    /// idle, unless it may be retrying a refused watch.
+    fn is_idle(&self, refuses_watches: bool) -> bool {
         let last_activity = Duration::from_millis(self.last_activity_ms.load(Relaxed));
         let idle_time = self.epoch.elapsed().saturating_sub(last_activity);
         // Evicting a reserved connection would free no client permit, and one that is already
         // evicted is about to close.
         let is_exempt = self.has_reserved_permit() || self.evicted.load(Relaxed);
-        !self.is_active() && !is_exempt && idle_time >= IDLE_CLOSED_AFTER
+        let is_refused = refuses_watches && self.has_watched.load(Relaxed);
+        !self.is_active() && !is_exempt && (is_refused || idle_time >= IDLE_CLOSED_AFTER)
     }
 }
 
@@ -466,6 +498,47 @@ mod tests {
         assert_eq!(opened.table.lock().allowance, 490 + SPARE_CONNECTIONS);
         connections.truncate(10);
         assert!(!is_free(0));
+    }
+
+    #[test]
+    fn memory_limits_other_connections_only_after_a_refused_watch() {
+        let permits = permits(1_000, 0);
+        let mut connections = Vec::new();
+        let mut fill = |up_to: usize, is_high| {
+            let memory = Memory {
+                headroom: 100 * IDLE_CONNECTION_HEADROOM_BYTES,
+                is_high,
+                ..Memory::default()
+            };
+            let is_free = || permits.has_free_client_permit(&mut permits.table.lock(), memory);
+            while connections.len() < up_to && is_free() {
+                // This process measures no memory, so acquiring a permit lifts the limit.
+                let limit = permits.table.lock().crowded_limit;
+                connections.push(permits.try_acquire().unwrap());
+                permits.table.lock().crowded_limit = limit;
+            }
+            connections.len()
+        };
+        // A node that is full of data keeps its clients.
+        assert_eq!(fill(200, true), 200);
+        permits.capacity.watches.report();
+        assert_eq!(fill(1_000, true), 200 + SPARE_CONNECTIONS);
+    }
+
+    #[tokio::test]
+    async fn client_that_retries_a_refused_watch_yields_its_permit() {
+        let permits = permits(2, 0);
+        let watcher = permits.acquire().await;
+        let writer = permits.acquire().await;
+        drop(permits.begin_stream(watcher.state(), Endless::Watch));
+        assert!(
+            permits
+                .table
+                .lock()
+                .evict_longest_idle(/* refuses_watches */ true)
+        );
+        let is_evicted = |permit: &ConnectionPermit| permit.state().evicted.load(Relaxed);
+        assert!(is_evicted(&watcher) && !is_evicted(&writer));
     }
 
     #[tokio::test]
