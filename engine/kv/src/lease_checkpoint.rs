@@ -70,7 +70,8 @@ impl LeaseCheckpoint {
     }
 
     /// The numbers that encode a checkpoint, or `None` if the request is not a checkpoint.
-    pub(crate) fn payload(request: &Request) -> Option<&[i64]> {
+    #[must_use]
+    pub fn payload(request: &Request) -> Option<&[i64]> {
         match &request.command {
             Command::RevokeLeases { leases } if request.session?.session == NO_SESSION => {
                 Some(leases)

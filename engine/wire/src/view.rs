@@ -6,6 +6,7 @@
 
 mod client;
 mod cluster;
+mod command_kind;
 mod message;
 mod node;
 mod redaction;
@@ -17,6 +18,7 @@ pub use cluster::{
     CheckView, ClusterView, EventView, LostEntry, NodeCard, NodeCondition, PartitionView,
     StalledLink, ViolationView,
 };
+pub use command_kind::CommandKind;
 pub use message::{
     AppendRejection, InFlightClientMessage, InFlightMessage, MessageView, NodeField,
 };

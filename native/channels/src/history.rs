@@ -273,11 +273,12 @@ fn state_bytes(view: &NodeView) -> usize {
 }
 
 fn entry_bytes(entry: &EntryView) -> usize {
+    let command_kind = entry.command_kind.as_ref().map_or(0, |kind| kind.bytes());
     let redacted = entry.redacted.as_ref();
     let redacted = redacted.map_or(0, |summary| {
         size_of::<RedactedSummary>() + summary.text.len()
     });
-    size_of_val(entry) + entry.kind.len() + entry.text.len() + redacted
+    size_of_val(entry) + entry.kind.len() + entry.text.len() + command_kind + redacted
 }
 
 #[cfg(test)]

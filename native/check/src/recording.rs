@@ -217,6 +217,7 @@ fn entry_view((index, entry): (u64, &Entry)) -> EntryView {
         command: entry
             .write
             .map(|(key, value)| CommandView::Write(format!("{key}={value}"))),
+        command_kind: None,
         redacted: None,
     }
 }

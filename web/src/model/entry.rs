@@ -7,7 +7,7 @@ use crate::model::membership;
 use raftwerk_core::trace::Kind;
 use raftwerk_kv::labels;
 use raftwerk_wire::view::{
-    ClusterView, CommandView, EntryView, EventView, NodeCard, NodeCondition, NodeView,
+    ClusterView, CommandKind, CommandView, EntryView, EventView, NodeCard, NodeCondition, NodeView,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,34 +35,34 @@ pub fn label(entry: &EntryView) -> &str {
 /// A real node's entry in a cell, where that differs from its [`label`]. `log` contains the entry.
 #[must_use]
 pub fn live_label(entry: &EntryView, log: &[EntryView]) -> Option<String> {
-    match entry.command {
-        None => Some(command_label(label(entry)).to_string()),
-        Some(_) => membership_label(entry, log).or_else(|| full_label(entry)),
+    match (&entry.command, entry.command_kind.as_deref()) {
+        // The reported label has only the last segment of a long key.
+        (Some(CommandView::Write(label)), Some(CommandKind::Put { key })) => {
+            let (_, value) = label.split_once('=')?;
+            // A cell would take a `=` in the key for the start of the value.
+            (!key.contains('=')).then(|| format!("{key}={value}"))
+        }
+        (None, Some(kind)) => command_label(kind),
+        _ => membership_label(entry, log),
     }
 }
 
 /// A word for a command that a node describes only in a phrase, which the cell's tooltip shows.
-fn command_label(text: &str) -> &str {
-    if let Some(size) = text.strip_prefix("a command of ") {
-        return size;
-    }
-    match text.split_once(' ').map_or(text, |(verb, _)| verb) {
-        _ if text.contains(" comparison") || text.contains(", ") => "txn",
-        "grant" | "lease" | "update" => "lease",
-        "permission" => "auth",
-        verb @ ("revoke" | "compact" | "restore" | "recover" | "delete" | "get") => verb,
-        _ => text,
-    }
-}
-
-/// A write's label with its whole key. The reported label has only the last segment of a long key.
-fn full_label(entry: &EntryView) -> Option<String> {
-    let Some(CommandView::Write(label)) = &entry.command else {
-        return None;
+fn command_label(kind: &CommandKind) -> Option<String> {
+    let word = match kind {
+        CommandKind::Large { kib } => return Some(format!("{kib} KiB")),
+        CommandKind::Delete => "delete",
+        CommandKind::Get => "get",
+        CommandKind::Transaction => "txn",
+        CommandKind::Permissions => "auth",
+        CommandKind::Lease => "lease",
+        CommandKind::Revoke => "revoke",
+        CommandKind::Compact => "compact",
+        CommandKind::Restore => "restore",
+        CommandKind::Recover => "recover",
+        CommandKind::Put { .. } | CommandKind::Unknown => return None,
     };
-    let (segment, value) = label.split_once('=')?;
-    let (key, _) = entry.text.strip_prefix("put ")?.split_once('=')?;
-    key.ends_with(segment).then(|| format!("{key}={value}"))
+    Some(word.to_string())
 }
 
 /// What a configuration entry changes, such as `S3 joins` or `3 voters`. `log` contains the entry.
@@ -323,7 +323,7 @@ pub mod tests {
             kind: "command".to_string(),
             text: "put x=1".to_string(),
             command,
-            redacted: None,
+            ..EntryView::default()
         };
         let mut upgraded = NodeView::default();
         let write = CommandView::Write("x=1".to_string());
@@ -335,20 +335,41 @@ pub mod tests {
 
     #[test]
     fn commands_have_labels_that_fit_a_cell() {
-        for (text, expected) in [
-            ("revoke lease 7587", "revoke"),
-            ("grant a lease of 10 s", "lease"),
-            ("a command of 195 KiB", "195 KiB"),
-            ("put a=1, delete b if 1 comparison holds", "txn"),
-        ] {
-            assert_eq!(command_label(text), expected);
-        }
-        let write = EntryView {
-            text: "put /app/orders/17/status=paid".to_string(),
-            command: Some(CommandView::Write("status=paid".to_string())),
-            ..EntryView::default()
+        use raftwerk_core::{Entry, EntryBody, LogId};
+        use raftwerk_kv::{Command, Keys, Operation, Request, Transaction};
+        let delete = |key: &str| Operation::Delete {
+            keys: Keys::prefix(key.as_bytes()),
+            previous: false,
         };
-        assert_eq!(full_label(&write).unwrap(), "/app/orders/17/status=paid");
+        let transaction = |success| {
+            Command::Transaction(Transaction {
+                compares: Vec::new(),
+                success,
+                failure: Vec::new(),
+            })
+        };
+        let grant = Command::GrantLease {
+            lease: 0,
+            seconds: 10,
+        };
+        for (command, expected) in [
+            (Command::RevokeLeases { leases: vec![7] }, "revoke"),
+            (grant, "lease"),
+            (Command::put("k", "v".repeat(195 << 10)), "195 KiB"),
+            (transaction(vec![delete("a"), delete("b")]), "txn"),
+            // This key reads like the description of a transaction.
+            (transaction(vec![delete("a, b comparison")]), "delete"),
+            (
+                Command::put("/app/orders/17/status", "paid"),
+                "/app/orders/17/status=paid",
+            ),
+        ] {
+            let entry = EntryView::abbreviated(&Entry {
+                id: LogId::new(1, 2),
+                body: EntryBody::Command(Request::from(command).encode().into()),
+            });
+            assert_eq!(live_label(&entry, &[]).as_deref(), Some(expected));
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Views of a node's log and store.
 
+use super::CommandKind;
 use super::RedactedSummary;
 use crate::text::t;
 use raftwerk_core::{Entry, EntryBody, Members, NodeId};
@@ -16,7 +17,7 @@ pub const SHOWN_CHARS: usize = 48;
 const LABEL_CHARS: usize = 24;
 /// In a log entry's label, a key longer than this is shortened to its last path segment, because
 /// long keys usually share a prefix.
-const LABEL_KEY_BYTES: usize = 12;
+pub(super) const LABEL_KEY_BYTES: usize = 12;
 /// Larger commands are not decoded for a node's view.
 pub(super) const MAX_DECODED_BYTES: usize = 32 << 10;
 
@@ -47,6 +48,9 @@ pub struct EntryView {
     /// The short form of a simple command. Releases up to 0.4.0 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<CommandView>,
+    /// What the command does, which may name its key. Releases up to 0.10.0 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command_kind: Option<Box<CommandKind>>,
     /// What replaces `text` and `command` after an explicit compaction. Only servers report it, and
     /// releases up to 0.9.0 do not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -196,6 +200,9 @@ impl EntryView {
                 kind: "command".to_string(),
                 text: t!("view.large_command", size = bytes.len() / 1024),
                 command: None,
+                command_kind: Some(Box::new(CommandKind::Large {
+                    kib: bytes.len() / 1024,
+                })),
                 redacted: None,
             },
             _ => EntryView::from(entry),
@@ -205,14 +212,18 @@ impl EntryView {
 
 impl From<&Entry> for EntryView {
     fn from(entry: &Entry) -> EntryView {
+        let mut command_kind = None;
         let (kind, text, command) = match &entry.body {
             EntryBody::Noop => ("noop", t!("view.no_op").to_string(), None),
             EntryBody::Command(bytes) => match Request::decode(bytes) {
-                Ok(request) => (
-                    "command",
-                    request.describe(),
-                    CommandView::of(&request.command),
-                ),
+                Ok(request) => {
+                    command_kind = CommandKind::of(&request).map(Box::new);
+                    (
+                        "command",
+                        request.describe(),
+                        CommandView::of(&request.command),
+                    )
+                }
                 Err(_) => ("command", t!("view.unreadable_command").to_string(), None),
             },
             EntryBody::Membership(members) => (
@@ -231,6 +242,7 @@ impl From<&Entry> for EntryView {
             kind: kind.to_string(),
             text,
             command,
+            command_kind,
             redacted: None,
         }
     }

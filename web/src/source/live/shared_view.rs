@@ -133,11 +133,12 @@ fn heap_size(view: &NodeView) -> usize {
 }
 
 fn entry_size(entry: &EntryView) -> usize {
+    let command_kind = entry.command_kind.as_ref().map_or(0, |kind| kind.bytes());
     let redacted = entry.redacted.as_ref();
     let redacted = redacted.map_or(0, |summary| {
         size_of::<RedactedSummary>() + summary.text.len()
     });
-    size_of::<EntryView>() + entry.kind.len() + entry.text.len() + redacted
+    size_of::<EntryView>() + entry.kind.len() + entry.text.len() + command_kind + redacted
 }
 
 fn item_size(item: &ItemView) -> usize {

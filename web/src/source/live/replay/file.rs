@@ -73,6 +73,7 @@ fn redact(view: &mut NodeView) {
         let is_write = matches!(entry.command, Some(CommandView::Write(_)));
         entry.text = if is_write { "write" } else { "command" }.to_string();
         entry.redacted = None;
+        entry.command_kind = None;
         // Of the commands' short forms, only a write's contains a key or a value.
         if is_write {
             entry.command = None;

@@ -9,7 +9,7 @@ use crate::model::periods::Phase;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::observe::{Report, SupervisorEvent};
 use raftwerk_wire::recording::{RecordingItem, ReplaySubject, ReplayTarget};
-use raftwerk_wire::view::{CommandView, ItemView, RedactedSummary};
+use raftwerk_wire::view::{CommandKind, CommandView, ItemView, RedactedSummary};
 use std::rc::Rc;
 
 /// A recording of a leader crash in a cluster of five real processes.
@@ -366,6 +366,8 @@ fn saved_replay_keeps_phases_and_redacts_data() {
                 {
                     entry.text = "add user secret".to_string();
                     entry.command = Some(CommandView::Write("secret=1".to_string()));
+                    let key = "secret".to_string();
+                    entry.command_kind = Some(Box::new(CommandKind::Put { key }));
                     entry.redacted = Some(Box::new(RedactedSummary {
                         text: "put secret=…".to_string(),
                         command: None,
