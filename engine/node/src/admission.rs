@@ -118,9 +118,7 @@ pub use address::{KnownAddresses, PeerAddress, candidate_addresses, is_same_addr
 pub use bootstrap::{BootstrapPlan, UnassignedNode};
 pub use copies::{DuplicateCheck, MoveCheck, MoveVerdict};
 pub use exclusion::{Exclusion, REMOVED};
-pub use handshake::{
-    HandshakeError, OtherProcess, Rejection, WRONG_ADDRESS, check_handshake, check_process,
-};
+pub use handshake::{HandshakeError, OtherProcess, Rejection, check_handshake, check_process};
 pub use introduction::{Dialer, Introduction};
 pub use levels::{FIRST_LEVEL, Levels, MIN_PEER_LEVEL, level_of};
 pub use locations::{

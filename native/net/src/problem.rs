@@ -19,6 +19,8 @@ pub struct ApiError {
     /// Whether the response has a `Retry-After` header.
     retry_after: bool,
     revision: Option<u64>,
+    /// What is too large is the stored data, not the request.
+    pub(crate) is_data_too_large: bool,
 }
 
 impl ApiError {
@@ -31,6 +33,7 @@ impl ApiError {
             // cluster, for example because it was removed. Retrying here would not help then.
             retry_after: kind.status() == 503 && !kind.is_not_participating(),
             revision: None,
+            is_data_too_large: false,
         }
     }
 
@@ -51,6 +54,7 @@ impl ApiError {
             problem: Box::new(problem),
             retry_after,
             revision: None,
+            is_data_too_large: false,
         }
     }
 
@@ -124,6 +128,14 @@ impl ApiError {
             "this node is not the leader, and the request was already forwarded once. Nothing was \
              done; send it to the leader",
         )
+    }
+
+    /// 413: the request is small enough, but the stored data that it changes would not be.
+    pub fn data_too_large(detail: &str) -> ApiError {
+        ApiError {
+            is_data_too_large: true,
+            ..ApiError::new(ErrorKind::TooLarge, detail)
+        }
     }
 
     /// 412, with the current revision of the key.

@@ -26,8 +26,10 @@ use hyper::http::HeaderMap;
 use raftwerk_channels::clock;
 use raftwerk_core::{Span, Timing};
 use raftwerk_net::client::{self, Stream, connect};
-use raftwerk_node::admission::{DuplicateCheck, WRONG_ADDRESS};
+use raftwerk_node::admission::{DuplicateCheck, Rejection};
+use raftwerk_wire::client::HEADER_NODE;
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -91,6 +93,9 @@ impl Backoff {
         match disconnect {
             Disconnect::RejectedByPeer(code, _) if is_known_address => rejection_of(*code)
                 .map_or(PEER_REJECTED_BACKOFF, |kind| duration(kind.retry_delay())),
+            Disconnect::WrongAddress(_) if is_known_address => {
+                duration(Rejection::Other.retry_delay())
+            }
             Disconnect::Incompatible(_) if is_known_address => PEER_REJECTED_BACKOFF,
             Disconnect::RejectedByThisNode(_) if is_known_address => {
                 let pause = self.next_after_rejecting;
@@ -110,6 +115,8 @@ enum Disconnect {
     Closed(String),
     /// The peer rejected this node, with this close code and reason.
     RejectedByPeer(u16, String),
+    /// Another member of this cluster has the peer's address, and rejected this node for this reason.
+    WrongAddress(String),
     /// The peer is the wrong node, or its version is too old.
     Incompatible(String),
     /// This node rejected the peer. The first retries are fast: a peer that has lost its data
@@ -120,7 +127,9 @@ enum Disconnect {
 impl Disconnect {
     fn reason(&self) -> String {
         match self {
-            Disconnect::RejectedByPeer(_, reason) => format!("connection rejected: {reason}"),
+            Disconnect::RejectedByPeer(_, reason) | Disconnect::WrongAddress(reason) => {
+                format!("connection rejected: {reason}")
+            }
             Disconnect::Lost(reason)
             | Disconnect::Closed(reason)
             | Disconnect::Incompatible(reason)
@@ -222,9 +231,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 Disconnect::Lost(reason) => link.set_unreachable(reason),
                 Disconnect::Closed(_) => link.expect_absence(),
                 // Another member has the address now, so this one is absent or has moved.
-                Disconnect::RejectedByPeer(_, text) if text.starts_with(WRONG_ADDRESS) => {
-                    link.set_unreachable(&reason)
-                }
+                Disconnect::WrongAddress(_) => link.set_unreachable(&reason),
                 _ => link.set_error(&reason),
             }
         } else if candidate_errors.len() < MAX_REASONS && candidate_errors.insert(reason.clone()) {
@@ -338,13 +345,29 @@ async fn exchange_handshakes(
         Some(Ok(Ws::Binary(bytes))) => {
             decode_handshake(&bytes).map_err(|err| Disconnect::Incompatible(err.to_string()))?
         }
-        other => return Err(classify_close(other)),
+        other => {
+            return Err(match classify_close(other) {
+                Disconnect::RejectedByPeer(_, reason)
+                    if is_other_member(response.headers(), link.id) =>
+                {
+                    Disconnect::WrongAddress(reason)
+                }
+                disconnect => disconnect,
+            });
+        }
     };
     Ok(Handshake {
         socket,
         peer_hello,
         headers: response.into_parts().0.headers,
     })
+}
+
+/// Whether the response to an upgrade request is from a member of this cluster other than `peer`.
+/// Every response names its node, and only a node of another cluster adds an introduction.
+fn is_other_member(response: &HeaderMap, peer: NodeId) -> bool {
+    let node = response.get(HEADER_NODE);
+    node.is_some_and(|node| *node != peer.to_string()) && introduction::read(response).is_none()
 }
 
 /// Sends queued messages and pings until the connection fails.

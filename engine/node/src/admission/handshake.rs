@@ -10,9 +10,6 @@ use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::fmt;
 
-/// How every version begins the text of [`HandshakeError::WrongAddress`].
-pub const WRONG_ADDRESS: &str = "wrong address";
-
 /// Why a peer's handshake was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HandshakeError {
@@ -161,7 +158,7 @@ impl fmt::Display for HandshakeError {
             ),
             HandshakeError::WrongAddress { wanted, found } => write!(
                 f,
-                "{WRONG_ADDRESS}: it belongs to node {found}, not to node {wanted}"
+                "wrong address: it belongs to node {found}, not to node {wanted}"
             ),
             HandshakeError::SameId(node) => write!(f, "two nodes have the id {node}"),
             HandshakeError::BadUrl(node, reason) => {

@@ -3,7 +3,6 @@
 
 use crate::service::TooExpensive;
 use crate::service::errors::record_if_too_large;
-use crate::service::group::SETTINGS_TOO_LARGE;
 use raftwerk_kv::{CommandError, StoreError};
 use raftwerk_net::grpc::Code::{
     FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
@@ -57,10 +56,6 @@ impl From<EtcdError> for Status {
     fn from(error: EtcdError) -> Status {
         match error {
             EtcdError::Rejected(error) => rejected(error),
-            // etcd has no such limit, and its "request is too large" would blame the request.
-            EtcdError::Node(error) if error.problem().detail == SETTINGS_TOO_LARGE => {
-                InvalidArgument.with_static(SETTINGS_TOO_LARGE)
-            }
             EtcdError::Node(error) => error.into(),
             EtcdError::Other(status) => status,
         }

@@ -44,6 +44,10 @@ impl From<ApiError> for Status {
             ErrorKind::Denied => AccessError::Denied(String::new()).into(),
             ErrorKind::NoSpace => NO_SPACE,
             ErrorKind::Overloaded => BUSY,
+            // etcd has no such limit, and its "request is too large" would blame the request.
+            ErrorKind::TooLarge if error.is_data_too_large => {
+                InvalidArgument.with_message(&error.problem().detail)
+            }
             ErrorKind::TooLarge => TOO_LARGE,
             // etcd has no equivalent for the remaining errors.
             ErrorKind::SlowBody => Unavailable.with_message(&error.problem().detail),
@@ -91,5 +95,21 @@ impl From<AccessError> for Status {
             AccessError::RootRequired => (InvalidArgument, "invalid auth management"),
         };
         code.with_message(format!("etcdserver: {text}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_large_request_is_blamed_for_its_size() {
+        let request = ApiError::new(ErrorKind::TooLarge, "too many users");
+        assert_eq!(Status::from(request), TOO_LARGE);
+        let data = ApiError::data_too_large("too many users");
+        assert_eq!(
+            Status::from(data),
+            InvalidArgument.with_static("too many users")
+        );
     }
 }

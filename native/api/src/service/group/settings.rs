@@ -92,11 +92,10 @@ pub fn pre_write_error(error: ApiError) -> ApiError {
     }
 }
 
-/// The message of [`settings_too_large`].
-pub const SETTINGS_TOO_LARGE: &str = "the users, roles and other cluster settings would exceed their \
-    limit of 1.5 MiB. Nothing was changed; delete unused users, roles or permissions";
-
 /// The error for settings that would exceed the maximum value size.
 pub fn settings_too_large() -> ApiError {
-    ApiError::new(ErrorKind::TooLarge, SETTINGS_TOO_LARGE)
+    ApiError::data_too_large(
+        "the users, roles and other cluster settings would exceed their limit of 1.5 MiB. Nothing \
+         was changed; delete unused users, roles or permissions",
+    )
 }
