@@ -49,7 +49,7 @@ async fn leader_reports_unresponsive_follower() {
     let follower = leader % 3 + 1;
     cut(&cluster, follower, leader).await;
     cluster.put_with_retry(leader, "a", "1").await;
-    let lagging = format!("on node {follower} is over");
+    let lagging = format!("node {follower} is over");
     wait_for_problem(&cluster, leader, "follower_lagging", &lagging).await;
     cluster.chaos(follower, r#"{"fault":"heal"}"#).await;
     wait_until_healthy(&cluster).await;

@@ -1,7 +1,10 @@
 //! The health model: one list of problems for `raftwerk status`, the console, the log and metrics.
 
+mod cause;
 pub mod failing_writes;
 pub mod summary;
+
+pub use cause::Cause;
 
 use super::{MemberStatus, Status};
 use crate::ids::NodeId;
@@ -58,6 +61,14 @@ pub struct HealthProblem {
     /// For `fsync_slow` and `link_slow`, the rounded measurement in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<u64>,
+    /// For `quota_exceeded` and the console's problems of one range, that range or `main`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range: Option<String>,
+    /// The facts behind `message`, from which `raftwerk status` and the console word their own.
+    /// They may change in any release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Object>))]
+    pub cause: Option<Cause>,
 }
 
 /// An active alarm.
@@ -99,6 +110,8 @@ impl Severity {
             remedy: remedy.to_string(),
             peer: None,
             latency_ms: None,
+            range: None,
+            cause: None,
         }
     }
 }
@@ -158,6 +171,13 @@ impl HealthProblem {
     #[must_use]
     pub fn concerns_peer(&self) -> bool {
         [PEER_UNREACHABLE, PEER_CONFLICT].contains(&self.kind.as_str())
+    }
+
+    /// Attributes the problem to `main` or one range.
+    #[must_use]
+    pub fn in_range(mut self, name: &str) -> HealthProblem {
+        self.range = Some(name.to_string());
+        self
     }
 
     /// Attributes the problem to one node.

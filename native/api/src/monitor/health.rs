@@ -262,11 +262,15 @@ fn store_problem(node: &LocalNode, name: &str, store: &Progress) -> Option<Healt
     let problem = if store.is_restoring() && store.is_leader() {
         HealthProblem::unfinished_restore(name)
     } else if node.quota_bytes.is_some_and(|quota| store.bytes() >= quota) {
-        Critical.problem(
-            "quota_exceeded",
-            &format!("{name} has reached --quota-bytes, so new data is rejected"),
-            &format!("Delete keys and run `raftwerk compact --range {name}`, or raise the quota."),
-        )
+        Critical
+            .problem(
+                "quota_exceeded",
+                &format!("{name} has reached --quota-bytes, so new data is rejected"),
+                &format!(
+                    "Delete keys and run `raftwerk compact --range {name}`, or raise the quota."
+                ),
+            )
+            .in_range(name)
     } else {
         return None;
     };

@@ -35,13 +35,17 @@ pub struct Metrics {
 pub struct Problem {
     pub severity: Severity,
     pub sentence: String,
+    /// The nodes that the sentence calls unreachable.
+    pub unreachable: Vec<u64>,
     pub remedy: String,
 }
 
 impl State {
     #[must_use]
     pub fn headline(&self, circumstances: &Circumstances) -> Headline {
-        let mut details = Vec::from_iter(self.faults().iter().map(|fault| format!("{fault}.")));
+        let sentences =
+            |faults: Vec<String>| Vec::from_iter(faults.into_iter().map(|fault| fault + "."));
+        let mut details = sentences(self.faults());
         let mut remedy = self.remedy(circumstances.has_supervisor);
         let metrics = circumstances.metrics.as_ref();
         let problem = metrics.and_then(|metrics| metrics.problem.as_ref());
@@ -85,7 +89,7 @@ impl State {
                 problem.filter(|problem| problem.severity == Severity::Critical) =>
             {
                 remedy.clone_from(&problem.remedy);
-                details.retain(|fault| !problem.sentence.contains(fault.trim_end_matches('.')));
+                details = sentences(self.other_faults(&problem.unreachable));
                 problem.sentence.trim_end_matches('.').to_string()
             }
             Status::Unknown => no_contact.clone(),

@@ -32,6 +32,13 @@ impl State {
     /// Clauses such as "S1 and S3 are down".
     #[must_use]
     pub fn faults(&self) -> Vec<String> {
+        self.other_faults(&[])
+    }
+
+    /// The [`faults`](Self::faults), for a reader who knows that these nodes are unreachable.
+    pub(super) fn other_faults(&self, known_unreachable: &[u64]) -> Vec<String> {
+        let mut unreachable = self.nodes(Condition::Unreachable);
+        unreachable.retain(|node| !known_unreachable.contains(node));
         let clause = |nodes: Vec<u64>, text: fn(String, usize) -> String| {
             (!nodes.is_empty()).then(|| text(node_list(&nodes), nodes.len()))
         };
@@ -42,7 +49,7 @@ impl State {
             clause(self.nodes(Condition::Down), |nodes, count| {
                 t!("state.down", nodes, count)
             }),
-            clause(self.nodes(Condition::Unreachable), |nodes, count| {
+            clause(unreachable, |nodes, count| {
                 t!("state.unreachable", nodes, count)
             }),
             clause(self.nodes(Condition::Frozen), |nodes, count| {

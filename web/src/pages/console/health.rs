@@ -26,38 +26,30 @@ pub fn summary(
     let worst =
         worst.filter(|problem| !present.has_fault() || problem.severity != Severity::Warning);
     let metrics = cached.current();
-    let headline = present.headline(&Circumstances::default());
-    let (state, title) = match (worst, health) {
-        (Some(worst), Health::Critical) => ("grave", cached.describe(worst)),
-        (Some(worst), _) => ("warning", cached.describe(worst)),
-        (None, Health::Healthy) => ("well", t!("health.all_well").to_string()),
-        (None, Health::NoMajority | Health::NoLeader) => ("grave", headline.title + "."),
-        (None, Health::Degraded) if present.has_fault() => {
-            ("warning", present.faults().join(". ") + ".")
-        }
-        (None, Health::Degraded) => ("warning", headline.title + "."),
-        (None, _) => ("unknown", t!("health.unknown", reason = health.name())),
-    };
-    let cause = metrics
-        .and_then(|metrics| metrics.problems.first())
-        .filter(|_| health != Health::Healthy);
-    let remedy = worst.or(cause).map(|worst| {
-        let cause = undoable.and_then(|view| undo(worst, view)?.cause);
-        cause.map_or_else(|| without_markup(&worst.remedy), str::to_string)
+    let undoable_fault = metrics.zip(undoable).and_then(|(metrics, view)| {
+        (metrics.problems.iter()).find_map(|problem| undo(problem, view))
     });
+    let Banner {
+        state,
+        title,
+        mut remedy,
+    } = Banner::new(health, worst, &present, cached);
+    let cause = match worst {
+        Some(worst) => undoable.and_then(|view| undo(worst, view)?.cause),
+        None => undoable_fault.as_ref().and_then(|fault| fault.cause),
+    };
+    if let Some(cause) = cause.filter(|_| health != Health::Healthy) {
+        remedy = cause.to_string();
+    }
     // Voters that are connected may still be unable to commit.
     let promise = metrics.and_then(tolerance).filter(|_| {
         worst.is_none_or(|worst| worst.kind != WRITES_FAILING && worst.latency_ms.is_none())
     });
-    let details = [remedy, promise];
+    let details = [Some(remedy).filter(|remedy| !remedy.is_empty()), promise];
     let details = Vec::from_iter(details.into_iter().flatten()).join(" ");
-    let undo = metrics.zip(undoable).and_then(|(metrics, view)| {
-        let Undo { label, action, .. } = metrics
-            .problems
-            .iter()
-            .find_map(|problem| undo(problem, view))?;
+    let undo = undoable_fault.map(|Undo { label, action, .. }| {
         let onclick = dispatch.reform(move |_| Action::Intervene(action.clone()));
-        Some(html! { <button id="remedy" {onclick}>{ label }</button> })
+        html! { <button id="remedy" {onclick}>{ label }</button> }
     });
     html! {
         <section id="health" class="card" data-state={state} aria-label={t!("health.name")}>
@@ -65,6 +57,55 @@ pub fn summary(
             <p><strong>{ title }</strong>{ " " }<span>{ details }</span></p>
             { undo }
         </section>
+    }
+}
+
+/// A title and its remedy. Both come from the server's problem, or both from the nodes' state.
+struct Banner {
+    state: &'static str,
+    title: String,
+    remedy: String,
+}
+
+impl Banner {
+    fn new(
+        health: Health,
+        worst: Option<&HealthProblem>,
+        present: &State,
+        cached: &CachedStats,
+    ) -> Banner {
+        let headline = present.headline(&Circumstances::default());
+        let of_problem = |state, problem: &HealthProblem| {
+            (
+                state,
+                cached.describe(problem),
+                without_markup(&problem.remedy),
+            )
+        };
+        let (state, title, remedy) = match (worst, health) {
+            (Some(worst), Health::Critical) => of_problem("grave", worst),
+            (Some(worst), _) => of_problem("warning", worst),
+            (None, Health::Healthy) => ("well", t!("health.all_well").to_string(), String::new()),
+            (None, Health::NoMajority | Health::NoLeader) => {
+                ("grave", headline.title + ".", headline.remedy)
+            }
+            (None, Health::Degraded) if present.has_fault() => (
+                "warning",
+                present.faults().join(". ") + ".",
+                headline.remedy,
+            ),
+            (None, Health::Degraded) => ("warning", headline.title + ".", headline.remedy),
+            (None, _) => (
+                "unknown",
+                t!("health.unknown", reason = health.name()),
+                String::new(),
+            ),
+        };
+        Banner {
+            state,
+            title,
+            remedy,
+        }
     }
 }
 
@@ -107,5 +148,48 @@ fn undo(problem: &HealthProblem, view: &ClusterView) -> Option<Undo> {
             action: SimAction::Thaw(node.0),
         }),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::live::{Condition, Member};
+
+    #[test]
+    fn remedy_belongs_to_the_title() {
+        let mut cached = CachedStats::default();
+        cached.stats = Some(ClusterMetrics {
+            problems: vec![HealthProblem::nospace_alarm(None)],
+            ..ClusterMetrics::default()
+        });
+        for (others, title, remedy) in [
+            (Condition::Up, "The NOSPACE alarm", "Delete keys"),
+            (
+                Condition::Unreachable,
+                "No majority here",
+                "If they are down",
+            ),
+        ] {
+            let member = |(id, condition)| Member {
+                id,
+                condition,
+                is_undated: false,
+                term: 1,
+                leader: Some(1),
+            };
+            let present = State {
+                members: (1..)
+                    .zip([Condition::Up, others, others])
+                    .map(member)
+                    .collect(),
+                voter_sets: vec![vec![1, 2, 3]],
+                cuts: Vec::new(),
+            };
+            let (health, worst) = Health::of_state(&present, 0, &cached);
+            let banner = Banner::new(health, worst, &present, &cached);
+            assert!(banner.title.starts_with(title), "{}", banner.title);
+            assert!(banner.remedy.starts_with(remedy), "{}", banner.remedy);
+        }
     }
 }

@@ -6,6 +6,7 @@ use super::stats::{Access, CachedStats};
 use crate::base::text::t;
 use crate::model::live::headline::{Metrics, Problem};
 use crate::model::live::{Condition, State, Status};
+use raftwerk_wire::client::health::failing_writes::unreachable_voters;
 use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
 use raftwerk_wire::ranges::MAIN;
 
@@ -136,6 +137,10 @@ pub fn headline_metrics(
         problem: worst.map(|problem| Problem {
             severity: problem.severity,
             sentence: cached.describe(problem),
+            unreachable: unreachable_voters(problem)
+                .iter()
+                .map(|node| node.0)
+                .collect(),
             remedy: without_markup(&problem.remedy),
         }),
         group: (ranges.len() > 1).then(|| name.to_string()),

@@ -7,7 +7,7 @@ use super::requests::without_markup;
 use crate::model::names::MemberNames;
 use crate::model::narration::node_list;
 use raftwerk_wire::client::health::summary::{Summary, summarize};
-use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity, WRITES_FAILING};
+use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::{ClusterMetrics, MAX_LISTED, Outage};
 
@@ -43,8 +43,6 @@ pub struct HealthLog {
 #[derive(Clone, Debug)]
 pub struct ProblemPeriod {
     pub problem: HealthProblem,
-    /// The range that it is about.
-    range: Option<String>,
     /// `None` if it began before the page was opened.
     pub start: Option<u64>,
     pub end: Option<u64>,
@@ -108,18 +106,8 @@ impl HealthLog {
             .flatten()
             .filter_map(|outage| outage.end);
         let is_catching_up = recoveries.any(|end| metrics.taken.saturating_sub(end) < CATCH_UP_MS);
-        let range_of = |problem: &HealthProblem| {
-            let mut ranges = metrics.ranges.iter();
-            Some(
-                ranges
-                    .find(|range| range.problem_summary == problem.message)?
-                    .name
-                    .clone(),
-            )
-        };
-        let is_same = |new: &HealthProblem, old: &ProblemPeriod| {
-            (&new.kind, new.node, &range_of(new))
-                == (&old.problem.kind, old.problem.node, &old.range)
+        let is_same = |new: &HealthProblem, ProblemPeriod { problem: old, .. }: &ProblemPeriod| {
+            (&new.kind, new.node, &new.range) == (&old.kind, old.node, &old.range)
         };
         let mut periods = self.problems.clone();
         for period in periods.iter_mut().filter(|period| period.end.is_none()) {
@@ -146,7 +134,6 @@ impl HealthLog {
             {
                 periods.push(ProblemPeriod {
                     problem: problem.clone(),
-                    range: range_of(problem),
                     start: self.outages.is_some().then_some(now),
                     end: None,
                 });
@@ -184,19 +171,8 @@ fn names(nodes: &[NodeId]) -> String {
     node_list(&Vec::from_iter(nodes.iter().map(|node| node.0)))
 }
 
-/// The server's message is in English and may call the node "it" or "its", which is replaced with
-/// the node's name.
 fn summary_sentence(summary: &Summary) -> String {
-    let message = without_markup(summary.message.trim_end_matches('.'));
-    let subject = names(&summary.nodes);
-    match message.split_once(' ') {
-        _ if summary.problem.kind == WRITES_FAILING => message.replace(" node ", " S") + ".",
-        _ if let Some(rest) = message.strip_prefix("its follower on node ") => format!("S{rest}."),
-        _ if summary.nodes.is_empty() => format!("{message}."),
-        Some(("it", rest)) => format!("{subject} {rest}."),
-        Some(("its", rest)) => format!("{subject}'s {rest}."),
-        _ => format!("{subject}: {message}."),
-    }
+    without_markup(summary.message.trim_end_matches('.')) + "."
 }
 
 #[cfg(test)]
@@ -210,13 +186,17 @@ mod tests {
             (NodeId(2), Obstacle::Unreachable),
             (NodeId(3), Obstacle::DiskStalled),
         ];
-        let slow = Severity::Warning.problem("fsync_slow", "its fsyncs take about 2 s", "");
-        let mut problems = vec![failing_writes::problem(&[], &causes).on(NodeId(1))];
+        let slow = HealthProblem {
+            latency_ms: Some(2_000),
+            ..Severity::Warning.problem("fsync_slow", "its fsyncs take about 2 s", "")
+        };
+        let ranges = ["node".to_string()];
+        let mut problems = vec![failing_writes::problem(&ranges, &causes).on(NodeId(1))];
         problems.extend([1, 2, 3].map(|node| slow.clone().on(NodeId(node))));
         assert_eq!(
             Vec::from_iter(sentences(&problems).into_iter().map(|(_, text)| text)),
             [
-                "Writes fail: S2 is unreachable, and S3's disk has stalled.",
+                "Writes to node fail: S2 is unreachable, and S3's disk has stalled.",
                 "S1, S2 and S3: fsyncs take about 2 s."
             ]
         );
@@ -271,19 +251,11 @@ mod tests {
 
     #[test]
     fn each_unavailable_range_is_a_fault_unless_main_is_too() {
-        let range = |name: &str| raftwerk_wire::metrics::RangeMetrics {
-            name: name.to_string(),
-            problem_summary: format!("Range {name} has no leader."),
-            ..Default::default()
-        };
-        let ranges = ["a", "b"].map(range);
-        let problems = ranges.iter().map(|range| {
-            Severity::Critical.problem("range_unavailable", &range.problem_summary, "")
-        });
+        let problem = Severity::Critical.problem("range_unavailable", "It has no leader.", "");
+        let problems = ["a", "b"].map(|name| problem.clone().in_range(name));
         for (spare_voters, count) in [(Some(0), 2), (None, 0)] {
             let metrics = ClusterMetrics {
-                problems: problems.clone().collect(),
-                ranges: ranges.to_vec(),
+                problems: problems.to_vec(),
                 spare_voters,
                 ..ClusterMetrics::default()
             };

@@ -9,9 +9,7 @@ use std::collections::BTreeSet;
 pub struct Summary<'a> {
     /// The first of the merged problems. The others have its severity, kind and remedy.
     pub problem: &'a HealthProblem,
-    /// The nodes that the message is about, in order.
-    pub nodes: Vec<NodeId>,
-    /// What is wrong with them.
+    /// What is wrong, and with which nodes.
     pub message: String,
 }
 
@@ -43,43 +41,48 @@ fn is_equal(a: &HealthProblem, b: &HealthProblem) -> bool {
 
 fn merge<'a>(group: &[&'a HealthProblem], list: &dyn Fn(&[NodeId]) -> String) -> Summary<'a> {
     let problem = group[0];
+    let cause = problem.cause.as_ref();
+    let message = cause.and_then(|cause| cause.describe(&|node| list(&[node])));
+    Summary {
+        problem,
+        message: message.unwrap_or_else(|| describe_nodes(group, list)),
+    }
+}
+
+/// Names the nodes that have these equal problems, and then what is wrong with them.
+fn describe_nodes(group: &[&HealthProblem], list: &dyn Fn(&[NodeId]) -> String) -> String {
+    let HealthProblem {
+        kind,
+        message,
+        peer,
+        ..
+    } = group[0];
     let ends = group.iter().flat_map(|other| [other.node, other.peer]);
     let mut nodes = Vec::from_iter(BTreeSet::from_iter(ends.flatten()));
+    // The leader reports failing writes, but need not be their cause.
+    if nodes.is_empty() || kind == super::WRITES_FAILING {
+        return message.clone();
+    }
+    let subject = list(&nodes);
     let latencies = group.iter().filter_map(|other| other.latency_ms);
     let latency = latencies.clone().min().zip(latencies.max());
-    let mut message = match latency.map(|(min, max)| describe_latency(min, max)) {
-        Some(latency) if problem.peer.is_some() => {
+    match latency.map(|(min, max)| describe_latency(min, max)) {
+        Some(latency) if peer.is_some() => {
             let is_in_every_link = |node: &NodeId| {
                 let mut links = group.iter();
                 links.all(|link| [link.node, link.peer].contains(&Some(*node)))
             };
             match nodes.iter().position(is_in_every_link) {
                 Some(index) => {
-                    let hub = nodes.remove(index);
-                    let peers = std::mem::replace(&mut nodes, vec![hub]);
-                    format!("its round trips to {} take {latency}", list(&peers))
+                    let hub = list(&[nodes.remove(index)]);
+                    format!("{hub}: its round trips to {} take {latency}", list(&nodes))
                 }
-                None => format!("the slow round trips between them take {latency}"),
+                None => format!("{subject}: the slow round trips between them take {latency}"),
             }
         }
-        Some(latency) if problem.kind == super::FSYNC_SLOW => format!("its fsyncs take {latency}"),
-        _ => problem.message.clone(),
-    };
-    if nodes.len() > 1 {
-        message = match message.split_once(' ') {
-            Some(("its", rest)) => rest.to_string(),
-            Some(("it", rest)) => format!("each {rest}"),
-            _ => message,
-        };
-    }
-    // The leader reports it, but need not be its cause.
-    if problem.kind == super::WRITES_FAILING {
-        nodes.clear();
-    }
-    Summary {
-        problem,
-        nodes,
-        message,
+        _ if nodes.len() == 1 => format!("{subject}: {message}"),
+        Some(latency) if kind == super::FSYNC_SLOW => format!("{subject}: fsyncs take {latency}"),
+        _ => format!("Each of {subject}: {message}"),
     }
 }
 
@@ -105,9 +108,7 @@ mod tests {
     fn lines(problems: &[HealthProblem]) -> Vec<String> {
         let list = |nodes: &[NodeId]| format!("{nodes:?}");
         let summaries = summarize(problems, &list).into_iter();
-        summaries
-            .map(|line| format!("{} {}", list(&line.nodes), line.message))
-            .collect()
+        summaries.map(|line| line.message).collect()
     }
 
     fn slow(kind: &str, node: u64, peer: Option<u64>, millis: u64) -> HealthProblem {
@@ -124,8 +125,8 @@ mod tests {
             let disk = |(node, millis)| slow(super::super::FSYNC_SLOW, node, None, millis);
             lines(&Vec::from_iter((1..).zip(millis).map(disk)))
         };
-        assert_eq!(disks([2_000, 2_000]), ["[1, 2] fsyncs take about 2 s"]);
-        assert_eq!(disks([1_200, 300]), ["[1, 2] fsyncs take 300 ms to 1.2 s"]);
+        assert_eq!(disks([2_000, 2_000]), ["[1, 2]: fsyncs take about 2 s"]);
+        assert_eq!(disks([1_200, 300]), ["[1, 2]: fsyncs take 300 ms to 1.2 s"]);
     }
 
     #[test]
@@ -136,11 +137,11 @@ mod tests {
         };
         assert_eq!(
             links(&[(1, 3), (2, 3), (3, 1), (3, 2)]),
-            ["[3] its round trips to [1, 2] take about 400 ms"]
+            ["[3]: its round trips to [1, 2] take about 400 ms"]
         );
         assert_eq!(
             links(&[(1, 2), (1, 3), (2, 3)]),
-            ["[1, 2, 3] the slow round trips between them take about 400 ms"]
+            ["[1, 2, 3]: the slow round trips between them take about 400 ms"]
         );
     }
 
@@ -158,11 +159,26 @@ mod tests {
         assert_eq!(
             lines(&problems),
             [
-                "[1] it fails",
-                "[2] it fails",
-                "[1, 3] each waits",
-                "[2] it sleeps"
+                "[1]: it fails",
+                "[2]: it fails",
+                "Each of [1, 3]: it waits",
+                "[2]: it sleeps"
             ]
         );
+    }
+
+    /// Release 0.10.0 sends no cause, and a later one may send an unknown cause.
+    #[test]
+    fn message_of_another_release_is_shown_unchanged() {
+        for cause in ["", r#","cause":{"type":"later","nodes":[3]}"#] {
+            let message = "Writes fail: node 3 acknowledges no entries";
+            let json = format!(
+                r#"{{"severity":"critical","kind":"writes_failing","node":1,"message":"{message}","remedy":""{cause}}}"#
+            );
+            let stalled = Severity::Degraded.problem("disk_stalled", "it hangs", "");
+            let mut problems = [serde_json::from_str(&json).unwrap(), stalled.on(NodeId(3))];
+            super::super::failing_writes::add_causes(&mut problems);
+            assert_eq!(lines(&problems), [message, "[3]: it hangs"]);
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::NodeStats;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
-use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, failing_writes};
+use raftwerk_wire::client::health::{Cause, HealthProblem, PEER_UNREACHABLE, failing_writes};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::ClusterMetrics;
 use std::collections::BTreeSet;
@@ -60,8 +60,9 @@ pub fn assess_nodes(
     }
     for stats in unresponsive {
         let remedy = "Restart or replace it.";
-        let problem = Degraded.problem("node_unreachable", "it does not respond", remedy);
-        problems.push(problem.on(NodeId(stats.node.id)));
+        let node = NodeId(stats.node.id);
+        let problem = Cause::NoResponse { node }.problem(Degraded, "node_unreachable", remedy);
+        problems.push(problem.on(node));
     }
     if !broken.is_empty() {
         let pairs = Vec::from_iter(broken.iter().map(|(a, b)| format!("S{a}\u{2013}S{b}")));
@@ -91,8 +92,7 @@ pub fn assess_nodes(
 /// The alarm is the headline, so it names the groups that have reached the quota.
 fn nospace_alarm(problems: &[HealthProblem]) -> HealthProblem {
     let full = problems.iter().filter(|it| it.kind == "quota_exceeded");
-    // Their messages begin with the group's name.
-    let names = BTreeSet::from_iter(full.filter_map(|it| it.message.split(' ').next()));
+    let names = BTreeSet::from_iter(full.filter_map(|it| it.range.as_deref()));
     let mut alarm = HealthProblem::nospace_alarm(None);
     if let Some(first) = names.first() {
         alarm.message += &match names.len() - 1 {
@@ -112,11 +112,12 @@ pub fn assess_ranges(metrics: &mut ClusterMetrics) {
     // High load is not a health problem, so only the Ranges tab reports it.
     let ranges = metrics.ranges.iter();
     for range in ranges.filter(|range| !range.problem_summary.is_empty() && !range.hot) {
-        problems.push(if range.stopped {
+        let problem = if range.stopped {
             Critical.problem("range_unavailable", &range.problem_summary, &range.remedy)
         } else {
             Degraded.problem("range_near_limit", &range.problem_summary, &range.remedy)
-        });
+        };
+        problems.push(problem.in_range(&range.name));
     }
     problems.sort();
     problems.dedup();
@@ -247,7 +248,7 @@ mod tests {
 
     #[test]
     fn alarm_names_the_full_range() {
-        let full = Critical.problem("quota_exceeded", "users has reached --quota-bytes", "");
+        let full = Critical.problem("quota_exceeded", "", "").in_range("users");
         let message = nospace_alarm(&[full.clone(), full]).message;
         assert!(
             message.ends_with(": users has reached its quota"),

@@ -15,7 +15,7 @@ use crate::service::local_node::LocalNode;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_wire::client::health::Severity::Degraded;
 use raftwerk_wire::client::health::failing_writes::{self, Obstacle};
-use raftwerk_wire::client::health::{DISK_STALLED, HealthProblem};
+use raftwerk_wire::client::health::{Cause, DISK_STALLED, HealthProblem};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use slowness::Slowness;
 use std::collections::BTreeMap;
@@ -248,13 +248,14 @@ impl Overdue {
             problems.push(Degraded.problem(NOT_READY, &message, remedy));
         }
         for (follower, names) in &self.followers {
-            let message = format!(
-                "its follower on node {follower} is over {OVERDUE_SECONDS} seconds behind in {}",
-                names.join(", ")
-            );
+            let cause = Cause::LaggingFollower {
+                node: *follower,
+                seconds: OVERDUE_SECONDS as u64,
+                groups: names.clone(),
+            };
             let remedy = "Let that node catch up before you stop another, or check its disk and \
                           network.";
-            problems.push(Degraded.problem("follower_lagging", &message, remedy));
+            problems.push(cause.problem(Degraded, "follower_lagging", remedy));
         }
         problems
     }

@@ -5,7 +5,7 @@ use super::{NoStatus, Overview, Row};
 use crate::base::output;
 use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::client::health::summary::summarize;
-use raftwerk_wire::client::health::{HealthProblem, Severity, WRITES_FAILING};
+use raftwerk_wire::client::health::{HealthProblem, Severity, WRITES_FAILING, failing_writes};
 use serde_json::{Value, json};
 
 #[rustfmt::skip]
@@ -22,8 +22,7 @@ impl Overview {
         };
         let failing = problems.iter().find(|it| it.kind == WRITES_FAILING);
         if let Some(problem) = failing.filter(|_| self.freshest.leader.is_some()) {
-            let effect = problem.message.split(": ").next().unwrap_or_default();
-            leader_summary += &format!(", but {}", effect.replacen("Writes", "writes", 1));
+            leader_summary += &format!(", but {}", failing_writes::effect(problem));
         }
         let mut text = format!("cluster {}: {leader_summary}\n", self.freshest.cluster);
         text.push_str(&table(&self.rows));
@@ -42,15 +41,11 @@ impl Overview {
                 | "wrong_endpoint" => String::new(),
                 _ => format!("{:?}: ", problem.severity).to_uppercase(),
             };
-            let subject = match &summary.nodes[..] {
-                [] => String::new(),
-                ids => format!("{}: ", nodes(ids)),
-            };
             let merged = HealthProblem {
                 message: summary.message,
                 ..problem.clone()
             };
-            text.push_str(&format!("{severity}{subject}{merged}\n"));
+            text.push_str(&format!("{severity}{merged}\n"));
         }
         for report in self.rows.iter().flat_map(|row| &row.report) {
             text.extend(

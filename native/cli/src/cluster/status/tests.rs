@@ -469,7 +469,10 @@ async fn failing_writes_are_in_the_first_line_and_name_the_disk() {
 
 #[tokio::test]
 async fn equal_warnings_are_one_line_but_stay_apart_in_json() {
-    let slow = Severity::Warning.problem("fsync_slow", "its fsyncs take about 2 s", "Check.");
+    let slow = HealthProblem {
+        latency_ms: Some(2_000),
+        ..Severity::Warning.problem("fsync_slow", "its fsyncs take about 2 s", "Check.")
+    };
     let overview = with_problems([slow.clone(), slow]).await;
     let text = overview.render();
     let line = "http://h:2\nWARNING: nodes 1 and 2: fsyncs take about 2 s. Check.\n";
