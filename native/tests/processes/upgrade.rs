@@ -1,13 +1,10 @@
 //! Upgrades a cluster from a release to this build while clients write.
 //!
-//! `cargo xtask test upgrade` builds the release and sets `RAFTWERK_RELEASED`. The `with_` tests are rolling
-//! upgrades from the previous release. The `older_` tests start from earlier ones, and find the previous
-//! release in `RAFTWERK_PREVIOUS`. The `bootstrapped_` tests need 0.6.0 or later.
+//! `cargo xtask test upgrade` builds the last release and sets `RAFTWERK_RELEASED`. Earlier releases
+//! upgrade with all nodes stopped, which `released` tests on their stored data.
 
 use crate::common::members::{Learners, Voters, wait_for_members};
 use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
-use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::newer::LEVEL;
 use rustix::process::Signal;
 use std::time::Instant;
 
@@ -119,30 +116,6 @@ impl Upgrade {
         self.writers.wait_for_writes(WRITES_PER_STEP).await;
     }
 
-    /// Waits until all nodes know that all members have this feature level.
-    async fn wait_for_level(&self, level: u8) {
-        for id in self.cluster.ids() {
-            let knows_level = async || {
-                self.cluster
-                    .try_status(id)
-                    .await
-                    .map(|node_status| node_status.level)
-                    == Some(level)
-            };
-            wait_for(&format!("node {id} knows level {level}"), knows_level).await;
-        }
-    }
-
-    /// Whether `observer` reports the upgrade path for node `id`.
-    async fn reports_too_old(&self, observer: u64, id: u64) -> bool {
-        let status = self.cluster.try_status(observer).await;
-        let mut members = status.into_iter().flat_map(|status| status.members);
-        let member = members.find(|member| member.id == NodeId(id));
-        let last_error = member.and_then(|member| member.last_error);
-        last_error
-            .is_some_and(|reason| reason.contains(&format!("node {id} is too old: upgrade all")))
-    }
-
     async fn followers(&self) -> Vec<u64> {
         let leader = self.cluster.leader().await;
         let others = self.cluster.ids().into_iter();
@@ -151,7 +124,7 @@ impl Upgrade {
 }
 
 /// The released binary leads upgraded followers and is upgraded last. One follower is rolled back
-/// along the way, which is allowed until the last node is upgraded.
+/// along the way.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn with_the_old_leader_to_the_end() {
@@ -169,6 +142,20 @@ async fn with_the_old_leader_to_the_end() {
     upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
     upgrade.start_as(leader, Version::Released).await;
     upgrade.restart_as(leader, Version::New).await;
+    upgrade.writers.finish(&upgrade.cluster).await;
+}
+
+/// The whole cluster returns to the release, after this build has led it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn with_every_node_rolled_back() {
+    let mut upgrade = Upgrade::start().await;
+    for version in [Version::New, Version::Released] {
+        for id in upgrade.cluster.ids() {
+            upgrade.restart_as(id, version).await;
+            upgrade.transfer_to(id).await;
+        }
+    }
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 
@@ -280,80 +267,5 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
             assert!(!cluster.log(id).contains("differs from"));
         }
     }
-    upgrade.writers.finish(&upgrade.cluster).await;
-}
-
-/// A node that skips the previous release cannot connect to its older peers. The cluster can still
-/// be upgraded in two rolling passes: to the previous release, and then to this build. Each node
-/// starts the previous release only once, which leaves the other nodes' WALs in the old format.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
-async fn older_releases_upgrade_through_the_previous_one() {
-    let mut upgrade = Upgrade::start().await;
-    upgrade.stop(1).await;
-    upgrade.cluster.programs.remove(&1);
-    upgrade.cluster.restart(1);
-    // Node 1 has gone straight to this build, so it refuses its old peers and finds no leader.
-    wait_for("node 2 is refused", async || {
-        upgrade.reports_too_old(1, 2).await
-    })
-    .await;
-    upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
-    assert_eq!(upgrade.cluster.status(1).await.leader, None);
-
-    // From here on, `Version::Released` is the release just before this build.
-    upgrade.released =
-        std::env::var("RAFTWERK_PREVIOUS").expect("set by `cargo xtask test upgrade`");
-    for version in [Version::Released, Version::New] {
-        for id in upgrade.cluster.ids() {
-            upgrade.restart_as(id, version).await;
-        }
-    }
-    upgrade.wait_for_level(LEVEL).await;
-    upgrade.writers.finish(&upgrade.cluster).await;
-}
-
-/// Afterward, the old release can neither open a data directory nor join as a new node.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
-async fn older_releases_upgrade_with_a_full_restart() {
-    let mut upgrade = Upgrade::start().await;
-    for id in upgrade.cluster.ids() {
-        upgrade.cluster.kill(id);
-    }
-    upgrade.cluster.programs.clear();
-    // A majority is enough, although the third node's old level is still on record.
-    upgrade.cluster.restart(1);
-    upgrade.cluster.restart(2);
-    upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
-    upgrade.start_as(3, Version::New).await;
-    upgrade.wait_for_level(LEVEL).await;
-    upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
-
-    // A compaction writes the first log entry that the old release cannot read. Node 3 is made the
-    // leader, so that its log is certain to have that entry.
-    upgrade.transfer_to(3).await;
-    let compacted = upgrade.cluster.client(3).post("/v1/compact", "").await;
-    assert_eq!(compacted.status, 200, "{compacted:?}");
-    upgrade.stop(3).await;
-    let released = upgrade.released.clone();
-    upgrade.cluster.programs.insert(3, released.clone());
-    upgrade.cluster.restart(3);
-    let (status, last) = upgrade.cluster.wait_for_exit(3).await;
-    assert_ne!(status, Some(0));
-    // The old release exits, and names the data directory's layout version, which it does not know.
-    // That is the level of the compaction, because level 8 takes effect only with a key migration.
-    assert!(last.contains("layout 7"), "{last}");
-    upgrade.start_as(3, Version::New).await;
-
-    upgrade.cluster.programs.insert(4, released);
-    assert_eq!(upgrade.cluster.join(1), 4);
-    wait_for("node 4 is refused", async || {
-        upgrade.reports_too_old(1, 4).await
-    })
-    .await;
-    upgrade.cluster.kill(4);
-    upgrade.start_as(4, Version::New).await;
-    upgrade.wait_for_level(LEVEL).await;
     upgrade.writers.finish(&upgrade.cluster).await;
 }

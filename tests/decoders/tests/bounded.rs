@@ -8,7 +8,6 @@
 use raftwerk_decoders::meter::{self, Meter};
 use raftwerk_decoders::mutate::{Random, mutate};
 use raftwerk_decoders::{TARGETS, Target};
-use raftwerk_wire::frame::PROTOCOL;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -62,13 +61,9 @@ fn is_text(target: &Target) -> bool {
     texts.contains(&target.name)
 }
 
-/// Whether a stored sample is deliberately no longer accepted. Three formats need no backward
-/// compatibility: peer frames, because peers with different protocol versions do not connect, and
-/// the web UI's events and scenarios, because the UI ships with the server.
-fn is_obsolete(target: &Target, file: &str, bytes: &[u8]) -> bool {
+/// Whether a stored sample is deliberately no longer accepted, because it predates the first release.
+fn is_obsolete(target: &Target, file: &str) -> bool {
     match target.name {
-        // A frame starts with its protocol version.
-        "frame" => bytes.first() != Some(&PROTOCOL),
         // A file name ends in the sample's version. These versions predate a format change.
         "observe" => file.ends_with(".1") || file == "event.2",
         "scenario" => file.ends_with(".1"),
@@ -92,7 +87,7 @@ fn all_stored_samples_are_still_read() {
             let stored_versions = versions.clone().count();
             let mut supported = versions
                 .clone()
-                .filter(|(file, stored)| !is_obsolete(target, file, stored));
+                .filter(|(file, _)| !is_obsolete(target, file));
             let is_stored = versions.clone().any(|(_, stored)| *stored == bytes);
             // A text format may gain optional fields without a new version, so any stored sample
             // that is still supported is enough.
@@ -114,7 +109,7 @@ fn all_stored_samples_are_still_read() {
             let accepted = (target.run)(&bytes);
             assert_eq!(
                 accepted,
-                !is_obsolete(target, &name, &bytes),
+                !is_obsolete(target, &name),
                 "{}: {name}",
                 target.name
             );

@@ -1,15 +1,13 @@
 //! Checks `raftwerk-core` as a published crate: its package, its rustdoc and its API compatibility.
 
 use super::Outcome;
+use super::upgrade::LAST_RELEASE;
 use crate::workspace::{Workspace, run_checked};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-
-/// Version 0.9.0.
-const BASELINE: &str = "1be5bb2cd8fab1cc3fc25c175fb2b601265e5ba8";
 
 /// Checks that the package has no mutation testing machinery, can be published, and has clean rustdoc.
 pub fn package(workspace: &Workspace) -> Result<Outcome> {
@@ -38,12 +36,17 @@ pub fn package(workspace: &Workspace) -> Result<Outcome> {
 /// signature fails, even a compatible one.
 pub fn semver(workspace: &Workspace) -> Result<Outcome> {
     let mut git = workspace.command("git");
-    if !git.args(["cat-file", "-e", BASELINE]).status()?.success() {
-        let reason = format!("commit {BASELINE} is not in this clone: run `git fetch --unshallow`");
+    if !git
+        .args(["cat-file", "-e", LAST_RELEASE])
+        .status()?
+        .success()
+    {
+        let reason =
+            format!("commit {LAST_RELEASE} is not in this clone: run `git fetch --unshallow`");
         return Ok(Outcome::Skipped(reason));
     }
     let baseline = workspace.target.join("semver/baseline");
-    workspace.export(BASELINE, &baseline)?;
+    workspace.export(LAST_RELEASE, &baseline)?;
     let released = public_api(&rustdoc_json(workspace, &baseline)?);
     let current = public_api(&rustdoc_json(workspace, &workspace.root)?);
     // An unknown JSON format must not pass as an empty API.
@@ -61,7 +64,7 @@ pub fn semver(workspace: &Workspace) -> Result<Outcome> {
     let broken = Vec::from_iter(released.difference(&current));
     ensure!(
         broken.is_empty(),
-        "removed or changed since {BASELINE:.8}: {broken:#?}"
+        "removed or changed since {LAST_RELEASE:.8}: {broken:#?}"
     );
     println!("all {} released API items are unchanged", released.len());
     Ok(Outcome::Passed)

@@ -123,7 +123,7 @@ async fn streams_are_forwarded_between_versions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary: `cargo xtask test upgrade`"]
-async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
+async fn shared_leases_survive_the_upgrade() {
     let mut cluster = released(3, &SHARDED_FLAGS);
     cluster.leader().await;
     cluster.run_all(&[
@@ -132,11 +132,6 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         "range add low b..t",
         "range split low m --new top",
     ]);
-    // Releases from feature level 7 on reject a key outside the range's bounds.
-    let accepts_any_key = cluster.status(1).await.level < 7;
-    if accepts_any_key {
-        cluster.run_all(&["put c hidden --range top"]);
-    }
     // Each round upgrades the node `id`, and makes `leader` the leader of `main`. That leader runs the
     // old version in the first round, and the new one in the other two.
     for (id, leader) in [(1, 3), (2, 1), (3, 2)] {
@@ -173,12 +168,6 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         };
         wait_for("its copy in main expires", is_only_lease).await;
         cluster.run_all(&["range remove last"]);
-    }
-    // After the upgrade, a new key outside a range's bounds is rejected, but an old one is readable.
-    assert!(cluster.run(1, "put c again --range top").is_err());
-    if accepts_any_key {
-        assert_eq!(cluster.run(1, "get c --range top").unwrap(), "hidden");
-        cluster.run_all(&["del c --range top"]);
     }
     cluster.run_all(&["range merge top low", "lease revoke 7"]);
     assert!(cluster.run(1, "get n").is_err());
