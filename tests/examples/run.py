@@ -4,9 +4,12 @@ Usage: run.py RAFTWERK BUILD_DIRECTORY [LANGUAGE...]
 """
 
 import contextlib
+import http.server
+import json
 import os
 import queue
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -23,10 +26,21 @@ TIMEOUT_SECONDS = 120
 NO_PROXY = {name: value for name, value in os.environ.items() if "proxy" not in name.lower()}
 
 
+def blocks(language):
+    return re.findall(rf"^```{language}\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
+
+
 def block(language):
-    """The page's only code block in this language."""
-    [text] = re.findall(rf"^```{language}\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
-    return text
+    """The page's first code block in this language."""
+    return blocks(language)[0]
+
+
+def build_node(source, directory):
+    (directory / "package.json").write_text('{"dependencies": {"etcd3": "1.1.2"}}')
+    command = ["npm", "install", "--silent", "--ignore-scripts", "--no-audit"]
+    subprocess.run(command, cwd=directory, check=True)
+    (directory / "app.mjs").write_text(source)
+    return ["node", directory / "app.mjs"]
 
 
 def build_python(source, directory):
@@ -53,7 +67,7 @@ def build_rust(source, directory):
     return [directory / "target/debug/app"]
 
 
-BUILDERS = {"python": build_python, "go": build_go, "rust": build_rust}
+BUILDERS = {"js": build_node, "python": build_python, "go": build_go, "rust": build_rust}
 
 
 class Process:
@@ -86,8 +100,10 @@ class Process:
 class Cluster:
     """Three nodes, which run until `stack` closes."""
 
-    def __init__(self, program, ports, stack):
+    def __init__(self, program, ports, stack, extra_flags=()):
         self.program = program
+        self.stack = stack
+        self.commands = []
         self.urls = [f"http://127.0.0.1:{port}" for port in ports]
         data = stack.enter_context(tempfile.TemporaryDirectory())
         members = ",".join(f"{number}={url}" for number, url in enumerate(self.urls, 1))
@@ -96,9 +112,17 @@ class Cluster:
             flags += [f"--initial-cluster={members}", f"--cluster={ports[0]:x}", "--disk-reserve=0"]
             # A shorter timeout would let a busy host depose the leader.
             flags += ["--election-ms-min=2000"]
-            stack.enter_context(Process(program, "node", *flags))
+            self.commands.append([program, "node", *flags, *extra_flags])
+        self.nodes = [stack.enter_context(Process(*command)) for command in self.commands]
         for url in self.urls:
             self.run("put", "ready", "yes", url=url)
+
+    def kill(self, index):
+        self.nodes[index].child.kill()
+        self.nodes[index].exit_code()
+
+    def restart(self, index):
+        self.nodes[index] = self.stack.enter_context(Process(*self.commands[index]))
 
     def run(self, *arguments, url=None):
         flags = [f"--endpoint={url or self.urls[0]}", f"--timeout={TIMEOUT_SECONDS}"]
@@ -148,6 +172,114 @@ def check_lead(cluster, app, rival_app):
         assert cluster.run("get", "app/report") == str(new_token)
 
 
+def check_fixture(program, directory):
+    """The fixture's test passes, and leaves no data behind."""
+    (directory / "app.test.mjs").write_text(blocks("js")[1])
+    with tempfile.TemporaryDirectory() as scratch:
+        path = f"{Path(program).absolute().parent}:{os.environ['PATH']}"
+        environment = NO_PROXY | {"PATH": path, "TMPDIR": scratch}
+        command = ["node", "--test", "app.test.mjs"]
+        subprocess.run(command, cwd=directory, env=environment, check=True, timeout=TIMEOUT_SECONDS)
+        assert not os.listdir(scratch)
+
+
+# Answers the page's prompt, and reports what the page shows.
+OBSERVER = """<body><script>
+window.prompt = () => "ada:grün";
+const text = (id) => document.getElementById(id)?.textContent;
+(async () => {
+  for (;;) {
+    await fetch("/", { method: "POST", body: JSON.stringify([text("state"), text("flags")]) });
+    await new Promise((resolve) => setTimeout(resolve, 100));
+  }
+})();
+</script>"""
+
+
+class Site(http.server.BaseHTTPRequestHandler):
+    """Serves the server's `page`, and collects the observer's `reports`."""
+
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header("Content-Type", "text/html; charset=utf-8")
+        self.end_headers()
+        self.wfile.write(self.server.page.encode())
+
+    def do_POST(self):
+        self.server.reports.put(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+        self.send_response(204)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+def open_browser(url, stack):
+    names = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"]
+    browser = os.environ.get("CHROMIUM") or next(filter(shutil.which, names))
+    profile = stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))
+    flags = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"]
+    flags += ["--disable-background-networking", "--disable-component-update", "--log-level=3"]
+    # Without a debugging port, a headless browser exits once the page has loaded.
+    flags += ["--remote-debugging-port=0", f"--user-data-dir={profile}"]
+    flags += ["--no-sandbox"] if os.geteuid() == 0 else []
+    stack.enter_context(Process(browser, *flags, url))
+
+
+def check_page(program, stack):
+    """The page follows a prefix through a failover and a quorum outage, until its user is gone."""
+    site = stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Site))
+    origin = f"http://localhost:{site.server_port}"
+    ports = free_ports()
+    cluster = Cluster(program, ports, stack, [f"--console-urls={origin}"])
+    page = re.sub(r"\b78(78|79|80)\b", lambda port: str(ports[int(port[1]) - 78]), block("html"))
+    site.page, site.reports = OBSERVER + page, queue.Queue()
+    threading.Thread(target=site.serve_forever, daemon=True).start()
+
+    def wait_for(state, flags):
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while True:
+            shown, text = site.reports.get(timeout=TIMEOUT_SECONDS)
+            if shown and re.search(state, shown) and json.loads(text or "{}") == flags:
+                return
+            assert time.monotonic() < deadline, f"waiting for {state}, but got {shown}: {text}"
+
+    def as_root(*arguments):
+        cluster.run(*arguments, "--user=root:secret", url=",".join(cluster.urls))
+
+    # More keys than one page holds.
+    flags = {f"flags/{number}": "on" for number in range(101)}
+    for key, value in flags.items():
+        cluster.run("put", key, value)
+    for change in [
+        "add-user root secret",
+        "grant root root",
+        "add-user ada grün",
+        "add-role flags",
+        "permit flags read flags/ --prefix",
+        "grant ada flags",
+        "enable",
+    ]:
+        cluster.run("access", *change.split())
+    as_root("transfer", "1")
+    open_browser(origin, stack)
+    wait_for("Live", flags)
+
+    cluster.kill(0)
+    as_root("del", "flags/0")
+    del flags["flags/0"]
+    wait_for("Live", flags)
+
+    cluster.kill(1)
+    wait_for("Reconnecting", flags)
+    cluster.restart(0)
+    as_root("put", "flags/1", "off")
+    wait_for("Live", flags | {"flags/1": "off"})
+
+    as_root("access", "delete-user", "ada")
+    wait_for("password", {})
+
+
 def free_ports():
     with contextlib.ExitStack() as stack:
         servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in PAGE_PORTS]
@@ -173,6 +305,11 @@ def main(program, build_directory, *languages):
             check_count(cluster, apps[language])
             check_lead(cluster, apps[language], apps[rival])
             print(f"{language}: passed in {time.monotonic() - start:.0f} s", flush=True)
+    if "js" in apps:
+        check_fixture(program, Path(build_directory, "js"))
+        with contextlib.ExitStack() as stack:
+            check_page(program, stack)
+        print("the test fixture and the web page passed", flush=True)
 
 
 if __name__ == "__main__":

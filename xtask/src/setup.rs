@@ -141,6 +141,7 @@ pub const PROTOC: Need = program("protoc", &["protobuf-compiler", "libprotobuf-d
 pub const OPENSSL: Need = program("openssl", &["openssl"]);
 pub const VALGRIND: Need = program("valgrind", &["valgrind"]);
 pub const NODEJS: Need = program("node", &["nodejs"]);
+pub const NPM: Need = program("npm", &["npm"]);
 pub const PYTHON3: Need = program("python3", &["python3"]);
 const SCRIPT: Need = program("script", &["bsdutils"]);
 pub const STRACE: Need = program("strace", &["strace"]);

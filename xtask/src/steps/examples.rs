@@ -1,4 +1,4 @@
-//! Runs the Python, Go and Rust programs of `docs/use/programs.md`. See `tests/examples/run.py`.
+//! Runs the programs of `docs/use/programs.md`. See `tests/examples/run.py`.
 
 use anyhow::Result;
 
@@ -9,9 +9,12 @@ use crate::workspace::{Workspace, run_checked};
 /// The Go client comes from Debian's package of etcd's source, whose import path depends on the
 /// Debian release.
 pub const NEEDS: &[Need] = &[
+    setup::CHROMIUM,
     setup::DEBIAN_12,
     setup::ETCD_SOURCE,
     setup::GO,
+    setup::NODEJS,
+    setup::NPM,
     setup::PROTOC,
     Need::Python("examples"),
 ];
