@@ -2,17 +2,17 @@
 //! fields; each command's exit status, JSON fields and flags; metric names; and the routes of
 //! `raftwerk play`.
 //!
-//! `tests/released/RELEASE/contract.json` records this for each release; `released` explains how to
-//! add one. Remove an entry only by hand, and explain in the commit why no client can depend on it.
+//! `tests/released/contract.json` records this for the last release; `released` explains how to replace
+//! it. Change an entry only by hand, together with an upgrade step in `CHANGELOG.md`.
 
 mod script;
 
-use super::released::{RELEASES, fixture_dir, recording};
+use super::released::recording;
 use crate::common::{Client, Cluster, TIMEOUT};
 use hyper::http::{Method, StatusCode};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
-use script::{ADDITIONS, AUTHENTICATION, COMMANDS, REQUESTS, TO_PLAY};
+use script::{AUTHENTICATION, COMMANDS, FEATURES, REQUESTS, TO_PLAY};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,6 +85,10 @@ fn observe_response(response: &Response) -> Observation {
     }
 }
 
+fn contract_file() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/contract.json")
+}
+
 /// The directory from which a debug build serves the web UI (see `native/build.rs`).
 fn dist() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../dist-dev")
@@ -118,8 +122,8 @@ pub async fn send_with_retry(
     }
 }
 
-/// Runs the part of the script that a release supports against a three-node cluster.
-async fn observe_contract(release: &str, program: Option<String>) -> Contract {
+/// Runs the script against a three-node cluster.
+async fn observe_contract(program: Option<String>) -> Contract {
     let flags = [
         "--enable-chaos",
         "--lease-reads",
@@ -161,19 +165,9 @@ async fn observe_contract(release: &str, program: Option<String>) -> Contract {
     );
     contract.insert("$ inspect".to_string(), observed);
     record_flags(&cluster, "", &mut contract);
-    let release_index = |name| RELEASES.iter().position(|other| *other == name).unwrap();
-    // The first release supports only the requests above. Later ones also run the scripts that were
-    // added up to that release.
-    if release_index(release) > 0 {
-        for (_, script) in ADDITIONS
-            .iter()
-            .filter(|(since, _)| release_index(since) <= release_index(release))
-        {
-            run_script(&cluster, script, &mut contract).await;
-        }
-        contract.insert("routes".to_string(), routes(&cluster).await);
-        run_script(&cluster, AUTHENTICATION, &mut contract).await;
-    }
+    run_script(&cluster, FEATURES, &mut contract).await;
+    contract.insert("routes".to_string(), routes(&cluster).await);
+    run_script(&cluster, AUTHENTICATION, &mut contract).await;
     contract
 }
 
@@ -356,13 +350,9 @@ fn is_present(name: &str, now: &BTreeSet<String>) -> bool {
 #[tokio::test]
 async fn released_interface_is_still_supported() {
     let has_ui = dist().join("index.html").exists();
-    let now = observe_contract(RELEASES[RELEASES.len() - 1], None).await;
-    let mut missing = Vec::new();
-    for release in RELEASES {
-        let recorded = std::fs::read(fixture_dir(release).join("contract.json")).unwrap();
-        let removed = removed(serde_json::from_slice(&recorded).unwrap(), &now);
-        missing.extend(removed.iter().map(|what| format!("{release}: {what}")));
-    }
+    let now = observe_contract(None).await;
+    let recorded = std::fs::read(contract_file()).unwrap();
+    let mut missing = removed(serde_json::from_slice(&recorded).unwrap(), &now);
     // Until the web UI is built, `/` is a placeholder without the UI's headers.
     missing.retain(|what| has_ui || !what.contains("GET /: header"));
     assert!(missing.is_empty(), "gone:\n{}", missing.join("\n"));
@@ -408,11 +398,11 @@ fn missing_ui_is_tolerated_only_if_unbuilt() {
 #[tokio::test]
 #[ignore = "records the fixtures of a release"]
 async fn record_fixtures() {
-    let (release, binary) = recording();
-    let mut stable = observe_contract(&release, Some(binary.clone())).await;
+    let (_, binary) = recording();
+    let mut stable = observe_contract(Some(binary.clone())).await;
     // Some fields depend on timing, such as which node leads. Keep those that every run shows.
     for _ in 0..5 {
-        let again = observe_contract(&release, Some(binary.clone())).await;
+        let again = observe_contract(Some(binary.clone())).await;
         for (what, observed) in &mut stable {
             assert_eq!(observed.status, again[what].status, "{what}");
             observed
@@ -421,5 +411,5 @@ async fn record_fixtures() {
         }
     }
     let text = serde_json::to_string_pretty(&stable).unwrap();
-    std::fs::write(fixture_dir(&release).join("contract.json"), text + "\n").unwrap();
+    std::fs::write(contract_file(), text + "\n").unwrap();
 }

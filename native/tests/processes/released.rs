@@ -2,7 +2,7 @@
 //!
 //! `tests/released/RELEASE` holds what each release's binary wrote, with the preallocated zeros cut off
 //! the WAL. For the first release (698b3da), that is a node with a snapshot, a session, deleted keys
-//! and binary data, and a second node that joined it. `stores` and `bootstrap` describe the others.
+//! and binary data, and a second node that joined it. `stores`, `bootstrap` and `files` describe the others.
 //!
 //! For a new release, add its version to [`RELEASES`] and run:
 //!
@@ -12,6 +12,7 @@
 //! ```
 
 mod bootstrap;
+mod files;
 mod stores;
 
 use crate::common::Cluster;
@@ -22,8 +23,9 @@ use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
 /// The releases, oldest first. The first three all report version 0.1.0, so their commits name them.
-pub const RELEASES: [&str; 9] = [
+pub const RELEASES: [&str; 10] = [
     "698b3da", "e3c4c09", "d4c2f89d", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
+    "0.10.0",
 ];
 
 /// The release whose fixtures are being recorded, and its binary.

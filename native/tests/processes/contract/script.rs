@@ -96,92 +96,74 @@ pub const COMMANDS: [&str; 22] = [
     "odd",
 ];
 
-/// What each release after the first added. Releases before 0.4.0 are named by their commit.
-/// A line is `$ COMMAND` or `METHOD PATH [BODY]`.
-pub const ADDITIONS: [(&str, &str); 5] = [
-    (
-        "e3c4c09",
-        r#"
-        GET /v1/kv/a?revision=3
-        GET /v1/kv/a?revision=9999
-        GET /v1/watch?key=a&from=3&prev&follow=false
-        POST /v1/txn {"then":[{"do":"put","key":"t","value":"1"},{"do":"get","key":"t"}]}
-        POST /v1/txn {"if":[{"key":"t","version":0,"is":"greater"}],"then":[{"do":"list","prefix":"t"}]}
-        POST /v1/txn {"then":[{"do":"delete_prefix","prefix":"t"}]}
-        POST /v1/leases {"seconds":600,"id":7}
-        PUT /v1/kv/leased?lease=7 1
-        GET /v1/leases
-        GET /v1/leases/7
-        POST /v1/leases/7
-        DELETE /v1/leases/7
-        GET /v1/leases/8
-        GET /v1/access
-        GET /readyz
-        GET /livez
-        GET /health
-        GET /version
-        GET /poll
-        POST /v3/kv/put {"key":"ZQ==","value":"MQ=="}
-        POST /v3/kv/range {"key":"ZQ=="}
-        POST /v3/kv/txn {"success":[{"request_range":{"key":"ZQ=="}}]}
-        POST /v3/kv/deleterange {"key":"ZQ=="}
-        POST /v3/lease/grant {"TTL":600,"ID":9}
-        POST /v3/lease/timetolive {"ID":9}
-        POST /v3/lock/lock {"name":"bg==","lease":9}
-        POST /v3/lease/revoke {"ID":9}
-        POST /v3/cluster/member/list {}
-        POST /v3/maintenance/status {}
-        POST /v3/kv/compaction {"revision":3}
-        GET /v1/kv/a?revision=2
-        $ put d 1 --if-absent --json
-        $ put d 2 --if-absent --json
-        $ put d 2 --if-value 1 --json
-        $ list --keys --json
-        $ watch d --from 4 --count 1 --json
-        $ txn {"then":[{"do":"get","key":"d"}]} --json
-        $ lease grant 600 --json
-        $ lease list --json
-        $ backup main.backup --json
-        $ restore main.backup --below copy/ --json
-        $ del copy/ --prefix --json
-        $ access add-role reader
-        $ access --json
-        $ range add zoo z..zz --json
-        $ put zebra 1 --json
-        $ range list --json
-        $ backup zoo.backup --range zoo --json
-        GET /v1/ranges
-        GET /v1/kv?prefix="#,
-    ),
-    (
-        // The release before 0.4.0.
-        "d4c2f89d",
-        "
-        GET /v1/browse?values=true
-        GET /v1/versions?key=d
-        $ range split zoo zd --new late --json
-        $ backup cluster.backup --json
-        $ range merge late zoo --json
-        $ range remove zoo --json",
-    ),
-    (
-        "0.4.0",
-        "
-        GET /v1/alarms
-        POST /v1/compact?revision=4
-        POST /v1/compact?revision=9999
-        $ alarm list --json
-        $ compact --json
-        $ range add yard --prefix y --dry-run --json",
-    ),
-    (
-        "0.5.0",
-        "$ restore main.backup --below public/ --allow-public --json",
-    ),
-    ("0.6.0", "$ export public/"),
-];
+/// History, transactions, leases, files and ranges. A line is `$ COMMAND` or `METHOD PATH [BODY]`.
+pub const FEATURES: &str = r#"
+    GET /v1/kv/a?revision=3
+    GET /v1/kv/a?revision=9999
+    GET /v1/watch?key=a&from=3&prev&follow=false
+    POST /v1/txn {"then":[{"do":"put","key":"t","value":"1"},{"do":"get","key":"t"}]}
+    POST /v1/txn {"if":[{"key":"t","version":0,"is":"greater"}],"then":[{"do":"list","prefix":"t"}]}
+    POST /v1/txn {"then":[{"do":"delete_prefix","prefix":"t"}]}
+    POST /v1/leases {"seconds":600,"id":7}
+    PUT /v1/kv/leased?lease=7 1
+    GET /v1/leases
+    GET /v1/leases/7
+    POST /v1/leases/7
+    DELETE /v1/leases/7
+    GET /v1/leases/8
+    GET /v1/access
+    GET /readyz
+    GET /livez
+    GET /health
+    GET /version
+    GET /poll
+    POST /v3/kv/put {"key":"ZQ==","value":"MQ=="}
+    POST /v3/kv/range {"key":"ZQ=="}
+    POST /v3/kv/txn {"success":[{"request_range":{"key":"ZQ=="}}]}
+    POST /v3/kv/deleterange {"key":"ZQ=="}
+    POST /v3/lease/grant {"TTL":600,"ID":9}
+    POST /v3/lease/timetolive {"ID":9}
+    POST /v3/lock/lock {"name":"bg==","lease":9}
+    POST /v3/lease/revoke {"ID":9}
+    POST /v3/cluster/member/list {}
+    POST /v3/maintenance/status {}
+    POST /v3/kv/compaction {"revision":3}
+    GET /v1/kv/a?revision=2
+    $ put d 1 --if-absent --json
+    $ put d 2 --if-absent --json
+    $ put d 2 --if-value 1 --json
+    $ list --keys --json
+    $ watch d --from 4 --count 1 --json
+    $ txn {"then":[{"do":"get","key":"d"}]} --json
+    $ lease grant 600 --json
+    $ lease list --json
+    $ backup main.backup --json
+    $ restore main.backup --below copy/ --json
+    $ del copy/ --prefix --json
+    $ access add-role reader
+    $ access --json
+    $ range add zoo z..zz --json
+    $ put zebra 1 --json
+    $ range list --json
+    $ backup zoo.backup --range zoo --json
+    GET /v1/ranges
+    GET /v1/kv?prefix=
+    GET /v1/browse?values=true
+    GET /v1/versions?key=d
+    $ range split zoo zd --new late --json
+    $ backup cluster.backup --json
+    $ range merge late zoo --json
+    $ range remove zoo --json
+    GET /v1/alarms
+    POST /v1/compact?revision=4
+    POST /v1/compact?revision=9999
+    $ alarm list --json
+    $ compact --json
+    $ range add yard --prefix y --dry-run --json
+    $ restore main.backup --below public/ --allow-public --json
+    $ export public/"#;
 
-/// Runs after the additions, because every later request would need credentials.
+/// Runs last, because every later request would need credentials.
 pub const AUTHENTICATION: &str = r#"
     $ access add-user root secret
     $ access grant root root

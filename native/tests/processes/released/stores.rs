@@ -2,7 +2,8 @@
 //! second release (e3c4c09).
 //!
 //! For each layout, a fixture holds the data directory `LAYOUT`, the backup `LAYOUT.backup`, and the
-//! released binary's responses in `LAYOUT.json`.
+//! released binary's responses in `LAYOUT.json`. `killed` holds the sharded layout on three nodes that
+//! were killed at different times, so that their logs and snapshots differ.
 
 use super::{RELEASES, copy, fixture_dir, hex, recording};
 use crate::common::{Cluster, wait_for};
@@ -20,6 +21,11 @@ use std::process::Command;
 const LAYOUTS: [&str; 2] = ["unsharded", "sharded"];
 /// The ID of the cluster that recorded the fixtures.
 const FIXTURE_CLUSTER_ID: &str = "5eed";
+/// The directories of `killed` store their peers' addresses, so every run uses the same ports.
+const KILLED_FIRST_PORT: u16 = 30_011;
+/// The releases between these have a cluster among the `bootstrap` fixtures.
+const KILLED_RELEASES: [&str; 5] = ["e3c4c09", "d4c2f89d", "0.4.0", "0.5.0", "0.10.0"];
+const FLAGS: [&str; 2] = ["--disk-reserve=0", "--snapshot-entries=40"];
 const ROOT: &str = "root:secret";
 const SHOP: &str = "shop:secret";
 const LEASE: &str = "/v1/leases/77";
@@ -49,7 +55,7 @@ struct Read {
     hex: Option<String>,
 }
 
-/// A single-node cluster, and the credentials that requests use.
+/// The first node of a cluster, and the credentials that requests use.
 struct Node {
     cluster: Cluster,
     login: Option<&'static str>,
@@ -57,8 +63,21 @@ struct Node {
 
 impl Node {
     async fn start(cluster_id: &str, prepare: impl FnOnce(&mut Cluster)) -> Node {
-        let flags = ["--disk-reserve=0", "--snapshot-entries=40"];
-        let mut cluster = Cluster::new(1, &flags);
+        Node::start_in(Cluster::new(1, &FLAGS), cluster_id, prepare).await
+    }
+
+    /// `prepare` also starts the other nodes.
+    async fn start_of_three(prepare: impl FnOnce(&mut Cluster)) -> Node {
+        let mut cluster = Cluster::new(3, &FLAGS);
+        cluster.use_ports_from(KILLED_FIRST_PORT);
+        Node::start_in(cluster, FIXTURE_CLUSTER_ID, prepare).await
+    }
+
+    async fn start_in(
+        mut cluster: Cluster,
+        cluster_id: &str,
+        prepare: impl FnOnce(&mut Cluster),
+    ) -> Node {
         cluster.cluster = cluster_id.to_string();
         prepare(&mut cluster);
         cluster.restart(1);
@@ -106,7 +125,12 @@ impl Node {
     }
 
     async fn read(&self, path: &str) -> Read {
-        let response = self.send("GET", path, "").await;
+        self.read_at(1, path).await
+    }
+
+    async fn read_at(&self, id: u64, path: &str) -> Read {
+        let url = self.cluster.url(id);
+        let response = send_with_retry(&url, "GET", path, &self.headers(), "").await;
         let found = response.status.is_success();
         let revision = || response.headers[HEADER_REVISION].to_str().unwrap();
         Read {
@@ -179,6 +203,76 @@ async fn released_data_directories_open() {
             node.check(&recorded).await;
         }
     }
+}
+
+/// The upgrade from a release before 0.10.0: all nodes stop, and start with this build.
+#[tokio::test]
+async fn killed_released_cluster_recovers_with_any_majority() {
+    for release in KILLED_RELEASES {
+        let fixture = fixture_dir(release).join("killed");
+        let recorded = recorded(&fixture);
+        // Node 1 lags. Node 3 starts late, so its old version is all that the others know of it.
+        let mut node = Node::start_of_three(|cluster| {
+            for id in cluster.ids() {
+                copy(&fixture.join(format!("n{id}")), &cluster.data(id));
+            }
+            cluster.restart(2);
+        })
+        .await;
+        node.login = Some(ROOT);
+        node.write_once(recorded.session).await;
+        node.write("PUT", "/v1/kv/upgraded", "1").await;
+        node.cluster.restart(3);
+        wait_for("node 3 listens", async || {
+            std::net::TcpStream::connect(("127.0.0.1", node.cluster.port(3))).is_ok()
+        })
+        .await;
+        for id in node.cluster.ids() {
+            for (path, expected) in &recorded.keys {
+                let read = node.read_at(id, &format!("{path}?read=follower")).await;
+                assert_eq!(read, *expected, "{path} at node {id}");
+            }
+        }
+        node.check(&recorded).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "records the fixtures of a release"]
+async fn record_fixtures_of_killed_cluster() {
+    let (release, binary) = recording();
+    let mut node = Node::start_of_three(|cluster| {
+        cluster
+            .programs
+            .extend([1, 2, 3].map(|id| (id, binary.clone())));
+        cluster.restart(2);
+        cluster.restart(3);
+    })
+    .await;
+    let can_migrate_keys = has_splits_and_full_backups(&release);
+    let mut recorded = populate(&mut node, /* is_sharded */ true, can_migrate_keys).await;
+    node.cluster.kill(1);
+    // The others write more snapshots, in `main` and in a range.
+    for path in ["/v1/kv/shop/2", "/v1/kv/user/2"] {
+        for round in 0..50 {
+            let (url, headers) = (node.cluster.url(2), node.headers());
+            let written = send_with_retry(&url, "PUT", path, &headers, &round.to_string()).await;
+            assert!(written.status.is_success(), "{path}: {:?}", written.body);
+        }
+        recorded
+            .keys
+            .insert(path.to_string(), node.read_at(2, path).await);
+    }
+    node.cluster.kill(2);
+    node.cluster.kill(3);
+    let fixture = fixture_dir(&release).join("killed");
+    for id in node.cluster.ids() {
+        copy(&node.cluster.data(id), &fixture.join(format!("n{id}")));
+    }
+    trim_preallocation(&fixture);
+    recorded.history.clear();
+    let json = serde_json::to_string_pretty(&recorded).unwrap();
+    fs::write(fixture.with_extension("json"), json + "\n").unwrap();
 }
 
 #[tokio::test]
