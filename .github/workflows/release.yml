@@ -140,6 +140,15 @@ jobs:
         with:
           pattern: release-*
           merge-multiple: true
+      - uses: actions/checkout@v6
+        with:
+          path: source
+          persist-credentials: false
+      - name: Take the release notes from the newest section of the changelog
+        run: |
+          base="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME"
+          awk '/^## / { section++; next } section == 1' source/CHANGELOG.md |
+            sed -e "s|](docs/|]($base/docs/|g" -e "s|](#|]($base/CHANGELOG.md#|g" >notes.md
       - name: Add copies without the version, for links to releases/latest/download
         run: |
           for file in *.tar.gz; do cp -- "$file" "raftwerk-${file#"raftwerk-${GITHUB_REF_NAME#v}-"}"; done
@@ -147,7 +156,7 @@ jobs:
       # The release is a draft until it has every file. A rerun continues where this step stopped.
       - run: |
           gh release view "$GITHUB_REF_NAME" >/dev/null ||
-            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes --prerelease="$PRERELEASE"
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file notes.md --prerelease="$PRERELEASE"
           gh release upload "$GITHUB_REF_NAME" --clobber ./*.tar.gz ./*.deb SHA256SUMS
           gh release edit "$GITHUB_REF_NAME" --draft=false
         env:

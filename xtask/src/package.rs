@@ -12,9 +12,10 @@ use crate::workspace::{Workspace, run_checked};
 use crate::{bundle, image, server};
 
 /// The files and directories that are packaged with the binary.
-pub const CONTENT: [&str; 13] = [
+pub const CONTENT: [&str; 14] = [
     "README.md",
     "ARCHITECTURE.md",
+    "CHANGELOG.md",
     "CONTRIBUTING.md",
     "SECURITY.md",
     "core/tests/paper/FIGURE-2.md",
