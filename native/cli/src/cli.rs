@@ -88,7 +88,7 @@ enum CliCommand {
     #[command(after_help = examples(&["del city", "del cache/ --prefix --dry-run"]) + WRITE_HELP)]
     Del(Box<kv::DelFlags>),
     /// List keys and values, sorted by key, one per line.
-    #[command(after_help = examples(&["list user/", "list --keys --all"]))]
+    #[command(after_help = examples(&["list user/", "list --keys --limit 10"]))]
     List(Box<kv::ListFlags>),
     /// Run an atomic, conditional transaction on multiple keys.
     #[command(after_help = txn::HELP)]

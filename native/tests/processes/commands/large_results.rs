@@ -18,9 +18,9 @@ async fn fill(cluster: &Cluster, prefix: &str, lease: Option<i64>) {
     }
 }
 
-/// Runs `changes` while `list --all` is blocked on printing its first page.
+/// Runs `changes` while `list` is blocked on printing its first page.
 fn list_during(cluster: &Cluster, prefix: &str, changes: &[&str]) -> Output {
-    let mut list = command(cluster, &[1], &["list", prefix, "--all", "--timeout", "60"]);
+    let mut list = command(cluster, &[1], &["list", prefix, "--timeout", "60"]);
     let mut list = list
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -49,7 +49,7 @@ async fn list_follows_the_cursor_at_one_revision_per_range() {
     // Only a client that selects the range sees a key outside its bounds.
     output_of(&cluster, "put outside 1 --range low");
     for (flags, count) in [
-        ("a", 100),
+        ("a --limit 100", 100),
         ("--limit 1001", 1_001),
         ("z --limit 5000", 1_100),
         ("--all", 2_200),
@@ -67,7 +67,11 @@ async fn list_follows_the_cursor_at_one_revision_per_range() {
         assert_eq!(page["items"].as_array().unwrap().len(), count);
         assert_eq!(page["more"], count < 1_100);
     }
-    assert!(String::from_utf8_lossy(&run(&cluster, &["list"]).stderr).contains("--all"));
+    // Only JSON has a default limit, and its `more` field shows that.
+    assert_eq!(output_of(&cluster, "list --keys").lines().count(), 2_200);
+    let page: Value = serde_json::from_str(&output_of(&cluster, "list --json")).unwrap();
+    assert_eq!(page["items"].as_array().unwrap().len(), 100);
+    assert_eq!(page["more"], true);
 
     for (prefix, changes) in [
         ("z", ["del z1050", "put zz 1"]),

@@ -14,7 +14,8 @@ use serde_json::json;
 use std::ffi::OsString;
 use std::io::IsTerminal;
 
-const DEFAULT_LIMIT: u64 = 100;
+/// JSON is one value, which must fit in memory. Its `more` field shows that it is only a page.
+const JSON_LIMIT: u64 = 100;
 
 /// On a terminal, values are truncated to this many characters.
 const MAX_TERMINAL_CHARS: usize = 200;
@@ -26,10 +27,10 @@ pub struct ListFlags {
     /// List only keys with this prefix.
     #[arg(default_value = "")]
     prefix: OsString,
-    /// Maximum number of keys to print [default: 100].
+    /// Maximum number of keys to print [default: all, or 100 with --json].
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
-    /// Print all keys. Each range is read at one revision.
+    /// Print all keys, even with --json.
     #[arg(long, conflicts_with = "limit")]
     all: bool,
     /// Fetch the next page, using the cursor printed after the previous page.
@@ -69,9 +70,11 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
         _ => String::new(),
     };
     let mut pages = Pages::new(endpoints, path, position, flags.revision);
-    let mut remaining = flags
-        .limit
-        .unwrap_or(if flags.all { u64::MAX } else { DEFAULT_LIMIT });
+    let mut remaining = match flags.limit {
+        Some(limit) => limit,
+        None if flags.client_flags.json && !flags.all => JSON_LIMIT,
+        None => u64::MAX,
+    };
     let (mut page, response) = pages.next(remaining).await?;
     let mut notes = Vec::from_iter(age(&response, flags.read));
     notes.extend(hints::wildcard(&prefix).filter(|_| page.items.is_empty()));
@@ -87,11 +90,6 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
         (page, _) = pages.next(remaining).await?;
     }
     page.items.splice(..0, items);
-    if page.more && flags.limit.is_none() {
-        notes.push(format!(
-            "only {DEFAULT_LIMIT} keys are shown; use --all or --limit N to see the rest"
-        ));
-    }
     // A cursor needs no quotes in a shell.
     notes.extend(
         page.next
