@@ -46,7 +46,7 @@ Exit status:
   1  Failure; nothing was changed. For `get`, this always means that the key does not exist.
   2  Unknown outcome: the write may have been applied, in whole or in part. For `get`, the read
      failed.
-  3  A write condition (--if-...) was not met; nothing was changed.
+  3  A condition (--if-..., or of a `txn` without `else`) was false; nothing was changed.
 
 Requests that had no effect, for example during an election, are retried until --timeout.";
 
@@ -306,11 +306,7 @@ pub fn main() -> ExitCode {
                 kv::list(endpoints, &flags).await
             })
         }
-        CliCommand::Txn(flags) => {
-            run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
-                txn::txn(endpoints, &flags).await
-            })
-        }
+        CliCommand::Txn(flags) => txn::run(&flags),
         CliCommand::Watch(flags) => {
             run_streaming(&flags.client_flags, CommandKind::Query, async |endpoints| {
                 watch::watch(endpoints, &flags).await

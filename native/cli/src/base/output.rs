@@ -7,6 +7,9 @@ use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::process::ExitCode;
 
+/// The exit status of a write whose condition was false.
+pub const CONDITION_FALSE: u8 = 3;
+
 /// The output of a successful command, in both forms.
 #[derive(Debug, Default)]
 pub struct Output {
@@ -77,7 +80,7 @@ impl Failure {
             Some(ErrorKind::NotFound) if kind == CommandKind::Lookup => 1,
             _ if kind == CommandKind::Lookup => 2,
             // 412 Precondition Failed: the condition of a write was false.
-            Some(error) if error.status() == 412 => 3,
+            Some(error) if error.status() == 412 => CONDITION_FALSE,
             _ => 1,
         }
     }

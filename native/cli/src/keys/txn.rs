@@ -1,9 +1,9 @@
 //! `txn`: runs a conditional multi-key transaction.
 
 use crate::base::encoding::{decode_json_bytes, escape_bytes};
-use crate::base::output::{Failure, Output, warn};
-use crate::client::ClientFlags;
+use crate::base::output::{self, CONDITION_FALSE, CommandKind, Failure, Output, warn};
 use crate::client::endpoints::{Endpoints, parse_json};
+use crate::client::{ClientFlags, execute};
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use hyper::body::Bytes;
@@ -13,24 +13,26 @@ use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use serde_json::json;
 use std::io::Read;
 use std::path::Path;
+use std::process::ExitCode;
 
 pub const HELP: &str = "\
 Example: acquire a lock and write a key atomically.
   raftwerk txn '{\"if\": [{\"key\": \"lock\", \"version\": 0}],
                  \"then\": [{\"do\": \"put\", \"key\": \"lock\", \"value\": \"me\"},
-                          {\"do\": \"put\", \"key\": \"city\", \"value\": \"Bern\"}],
-                 \"else\": [{\"do\": \"get\", \"key\": \"lock\"}]}'
+                          {\"do\": \"put\", \"key\": \"city\", \"value\": \"Bern\"}]}'
 
 A condition compares a key's value, version, create_revision or mod_revision. A missing key has
 version 0. Set `is` to not_equal, greater or less for other comparisons. The operations are put,
 delete, delete_prefix, get, list and txn. See docs/reference/http-api.md.
 
-The exit status is 0 whether or not the conditions hold. The first output line names the branch.
+The exit status is 3 if a condition is false and there are no `else` operations. The first output
+line names the branch.
+
 If the results do not fit in one response, a transaction that only read fails, and one that wrote
 warns. With --json, check `more` in each result instead.";
 
 const INCOMPLETE: &str = "some results are missing: a response holds 4 MiB, or less on a busy node, \
-    and a list holds 100 keys, or up to 1,000 with `limit`. Use `raftwerk get` or `raftwerk list --all`";
+    and a list holds 100 keys, or up to 1,000 with `limit`. Use `raftwerk get` or `raftwerk list`";
 
 /// Flags of `txn`.
 #[derive(Debug, Args)]
@@ -42,7 +44,21 @@ pub struct TxnFlags {
 }
 
 /// `txn JSON`.
-pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
+pub fn run(flags: &TxnFlags) -> ExitCode {
+    let client_flags = &flags.client_flags;
+    let result = execute(client_flags, async |endpoints| txn(endpoints, flags).await);
+    let was_skipped = matches!(result, Ok((_, true)));
+    let output = result.map(|(output, _)| output);
+    let status = output::print(output, client_flags.json, CommandKind::Write);
+    if was_skipped {
+        ExitCode::from(CONDITION_FALSE)
+    } else {
+        status
+    }
+}
+
+/// Also returns whether a condition was false, with no `else` to handle that.
+async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<(Output, bool), Failure> {
     let text = match flags.transaction.as_str() {
         "-" => read_input().map_err(|err| Failure::new("input", err.to_string()))?,
         text => text.to_string(),
@@ -76,11 +92,12 @@ pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Fail
         outcome_unknown: true,
         ..failure
     })?;
-    Ok(Output {
+    let output = Output {
         json: json!(result),
         plain: plain.into_bytes(),
         note: None,
-    })
+    };
+    Ok((output, !result.succeeded && txn.otherwise.is_empty()))
 }
 
 /// Whether a read returned fewer keys than it requested.

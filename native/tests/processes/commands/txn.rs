@@ -1,5 +1,6 @@
 //! `txn` and historical reads.
 
+use crate::commands::lock::started;
 use crate::commands::{code, run, stdout_of};
 use crate::common::Cluster;
 use crate::launcher::PROGRAM;
@@ -58,4 +59,22 @@ fn txn_input_errors_are_explained() {
             "{message}"
         );
     }
+}
+
+#[test]
+fn false_condition_without_else_exits_with_3() {
+    let cluster = started(1);
+    let lock = r#"{"if":[{"key":"lock","version":0}],"then":[{"do":"put","key":"lock"}]}"#;
+    assert_eq!(code(&run(&cluster, &["txn", lock])), 0);
+    for (args, printed) in [
+        (&["txn", lock][..], "else, revision 2"),
+        (&["txn", lock, "--json"], r#""succeeded": false"#),
+    ] {
+        let output = run(&cluster, args);
+        assert_eq!(code(&output), 3, "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(printed));
+    }
+    // The outer transaction has run, and may have written.
+    let nested = format!(r#"{{"then":[{{"do":"txn",{}]}}"#, &lock[1..]);
+    assert_eq!(code(&run(&cluster, &["txn", &nested])), 0);
 }
