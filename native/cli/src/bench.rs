@@ -27,7 +27,7 @@ Examples:
   raftwerk bench --clients 64 --seconds 10
   raftwerk bench --api etcd --endpoint 127.0.0.1:2379 --reads 90
 
-The benchmark overwrites keys under bench/. Clean up with `raftwerk del --prefix bench/`.
+The benchmark overwrites keys under bench/. Clean up with `raftwerk del --prefix --yes bench/`.
 
 Without --rate, each client waits for a response before its next request (closed loop). With --rate,
 requests follow a fixed schedule, and waiting for a free client counts as latency (open loop).";

@@ -29,12 +29,18 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     if contains.len() > MAX_KEY_BYTES {
         return Err(bad("contains exceeds the maximum key size of 16 KiB"));
     }
-    let show = match query.text("show")? {
+    let shown = query.text("show")?;
+    let show = match shown {
         None | Some("keys") => Show::Keys,
         Some("deleted") => Show::Deleted,
         Some("folders") if contains.is_empty() => Show::Folders,
-        Some("folders") => return Err(bad("a search cannot be combined with show=folders")),
-        Some(_) => return Err(bad("show must be keys, folders or deleted")),
+        Some("size") if contains.is_empty() => Show::Keys,
+        Some(name @ ("folders" | "size")) => {
+            return Err(bad(&format!(
+                "a search cannot be combined with show={name}"
+            )));
+        }
+        Some(_) => return Err(bad("show must be keys, folders, deleted or size")),
     };
     let listing = Listing {
         prefix: query.bytes("prefix").unwrap_or_default().to_vec(),
@@ -43,6 +49,7 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
         contains: scan::folded(contains),
         values: query.flag("values")?,
         limit: limit_of(&query)?,
+        measures: shown == Some("size"),
     };
     let (_, (page, source)) = groups.request(&call, &Search { path, listing }).await?;
     let response = encode(page).await?;

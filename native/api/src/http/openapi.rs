@@ -274,9 +274,9 @@ const LIST: &[Parameter] = &[
 const BROWSE: &[Parameter] = &[
     LOCAL_READ,
     ("prefix", "query", Text, "Include only keys with this prefix"),
-    ("show", "query", OneOf(&["keys", "folders", "deleted"]), "Defaults to `keys`"),
+    ("show", "query", OneOf(&["keys", "folders", "deleted", "size"]), "Defaults to `keys`"),
     ("contains", "query", Text, "Case-insensitive substring to find in keys. Cannot be combined \
-                                 with `show=folders`"),
+                                 with `show=folders` or `show=size`"),
     ("values", "query", Flag, "Also search values for `contains`"),
     ("limit", "query", Positive, "Page size, up to 1,000"),
     ("next", "query", Cursor, "The `next` cursor from the previous page"),

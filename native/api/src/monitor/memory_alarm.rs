@@ -31,17 +31,17 @@ const UNMEASURED_GRACE: Duration = Duration::from_secs(3);
 /// Runs the memory monitor. Never returns.
 pub async fn run(groups: &GroupRouter) {
     let main = &groups.main;
-    let (report, usage) = watch::channel(None);
+    let usage = main.node.memory_usage.subscribe();
     // Separate loops, so that waiting for a leader never delays the measurements.
     tokio::join!(
-        measure(main, report),
+        measure(main),
         compact_as_follower(groups, usage),
         sync_alarm(main)
     );
 }
 
 /// Samples memory usage, and publishes it to the node, the compaction loop and the health report.
-async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUsage>>) {
+async fn measure(main: &GroupHandle) {
     let node = &main.node;
     let mut gauge = node.memory_limit.borrow().map(MemoryGauge::new);
     let mut limit_read_at = Instant::now();
@@ -108,7 +108,7 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
         memory.publish();
         node.permits.watches.on_measured(resident, limit);
         node.handle.send(NodeInput::Memory(usage));
-        usage_sender.send_replace(Some(usage));
+        node.memory_usage.send_replace(Some(usage));
         let is_full = gauge.update(resident, data_bytes);
         let was_full = node.memory_full.swap(is_full, Relaxed);
         match (was_full, is_full) {

@@ -140,9 +140,13 @@ pub async fn page(
             readable = permissions.readable(&keys);
             Ok(())
         })?;
-        Ok(move |store: &Store| BrowsePage {
-            restricted,
-            ..scan::page(store, &readable, &listing)
+        let node = Arc::clone(&group.node);
+        Ok(move |store: &Store| {
+            let page = match listing.measures {
+                true => scan::measure(store, &readable, node.history_limit(store)),
+                false => scan::page(store, &readable, &listing),
+            };
+            BrowsePage { restricted, ..page }
         })
     })
     .await

@@ -15,13 +15,14 @@ use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::stats::Activity;
 use raftwerk_core::Span;
-use raftwerk_kv::Limits;
+use raftwerk_kv::{Limits, Store, history_allowance};
 use raftwerk_net::client::channel::Channel;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhases;
 use raftwerk_node::access::{Caller, Permissions};
 use raftwerk_node::admission::Exclusion;
 use raftwerk_node::settings::Settings;
+use raftwerk_node::{MemoryUsage, Retention};
 use raftwerk_peers::Peers;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::MemberStatus;
@@ -81,6 +82,10 @@ pub struct LocalNode {
     pub memory_bytes: Option<u64>,
     /// The memory limit in effect. Without `--memory-bytes`, it is derived from the cgroup's limit.
     pub memory_limit: watch::Sender<Option<u64>>,
+    /// The last measurement, if there is a memory limit.
+    pub memory_usage: watch::Sender<Option<MemoryUsage>>,
+    /// How much history the flags allow.
+    retention: Retention,
     /// Whether the node has reached `memory_limit`.
     pub memory_full: AtomicBool,
     /// The security warning if other machines can reach this node. Index 0 applies while
@@ -114,6 +119,8 @@ impl LocalNode {
             request_limits: options.bounds.request_limits(),
             memory_bytes: options.bounds.memory_bytes,
             memory_limit: watch::Sender::new(memory_limit(options.bounds.memory_bytes)),
+            memory_usage: watch::Sender::new(None),
+            retention: options.bounds.retention(),
             memory_full: AtomicBool::new(false),
             exposure_warnings: info.exposure_warnings.clone(),
             pool: ConnectionPool::new(shared.peers.client.clone()),
@@ -124,6 +131,15 @@ impl LocalNode {
             activity: Arc::clone(&shared.activity),
             phases: shared.phases.clone(),
         }
+    }
+
+    /// How much history this node would now keep for `store`, as its leader.
+    pub fn history_limit(&self, store: &Store) -> u64 {
+        let Retention { bytes, ceiling, .. } = self.retention;
+        let by_space = history_allowance(ceiling, ceiling.saturating_sub(store.live_bytes()));
+        let usage = *self.memory_usage.borrow();
+        let by_memory = usage.map_or(u64::MAX, |usage| usage.history_limit(store.history_bytes()));
+        bytes.min(by_space).min(by_memory)
     }
 
     /// Whether the node has reached its memory limit.

@@ -1,11 +1,11 @@
 //! `put`, `get` and `del` of one key. Keys and values are bytes, on the command line as well.
 
 mod delete_prefix;
+mod estimate;
 mod list;
 mod pages;
 mod undo;
 
-pub use delete_prefix::delete_prefix;
 pub use list::{ListFlags, list};
 
 use crate::base::encoding::{
@@ -15,6 +15,7 @@ use crate::base::output::{Failure, Output};
 use crate::client::endpoints::{Endpoints, invalid_response, parse_json};
 use crate::client::{ClientFlags, read_mode};
 use clap::Args;
+use delete_prefix::delete_prefix;
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_kv::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -100,6 +101,9 @@ pub struct DelFlags {
     /// With --prefix, first export the keys to this new file, and stop if one of them changes.
     #[arg(long, value_name = "FILE", requires = "prefix", conflicts_with_all = ["condition", "prev"])]
     save_old: Option<PathBuf>,
+    /// With --prefix, delete even if that cannot be undone, and print no undo command.
+    #[arg(long, requires = "prefix", conflicts_with_all = ["condition", "prev"])]
+    yes: bool,
     /// Decode KEY and --if-value as base64.
     #[arg(long)]
     base64: bool,
@@ -180,7 +184,7 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
             Some(file) if !flags.dry_run => {
                 crate::keys::files::save_and_delete(endpoints, &key, file).await?
             }
-            _ => delete_prefix(endpoints, &key, flags.dry_run, &flags.client_flags).await?,
+            _ => delete_prefix(endpoints, &key, flags).await?,
         };
         if output.json["deleted"] == 0 || output.json["found"] == 0 {
             output.note = crate::base::hints::wildcard(&key);

@@ -2,7 +2,7 @@
 
 use crate::commands::lock::{output_of, started};
 use crate::commands::running::Running;
-use crate::commands::{PROGRAM, stdout_of};
+use crate::commands::{PROGRAM, code, stdout_of};
 use crate::common::Cluster;
 use raftwerk_wire::client::ListPage;
 use serde_json::{Map, Value, json};
@@ -84,8 +84,10 @@ fn prefix_delete_writes_batches_even_in_a_full_store() {
     };
     assert!((0..20).any(is_full));
     let before = revision(&cluster, "p/");
+    // A full store keeps almost no history.
+    assert_eq!(code(&super::run(&cluster, &["del", "p/", "--prefix"])), 1);
     assert_eq!(
-        output_of(&cluster, "del p/ --prefix"),
+        output_of(&cluster, "del p/ --prefix --yes"),
         "deleted 1100 keys\n"
     );
     // The first page of 1,000 keys takes eight transactions.
@@ -118,7 +120,7 @@ fn printed_exports_undo_a_delete_until_it_is_compacted() {
         "raftwerk del p/ --prefix {flags} --user ada:hunter2"
     ));
     assert!(
-        printed.contains("--user ada:PASSWORD") && !printed.contains("hunter2"),
+        printed.contains("RAFTWERK_USER=ada:PASSWORD raftwerk") && !printed.contains("hunter2"),
         "{printed}"
     );
     let exports = Vec::from_iter(
@@ -145,19 +147,17 @@ fn printed_exports_undo_a_delete_until_it_is_compacted() {
     assert!(!succeeded && error.contains("is compacted"), "{error}");
 }
 
-/// Relays connections to `node`, but holds back every transaction after the first.
-async fn relay_one_transaction(listener: TcpListener, node: String) {
+/// Relays connections to `node`, but holds back every transaction.
+async fn relay_only_reads(listener: TcpListener, node: String) {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let transactions = Arc::new(AtomicU64::new(0));
     loop {
         let (mut from_client, mut to_client) = listener.accept().await.unwrap().0.into_split();
         let (mut from_node, mut to_node) = TcpStream::connect(&node).await.unwrap().into_split();
-        let transactions = Arc::clone(&transactions);
         tokio::spawn(async move { tokio::io::copy(&mut from_node, &mut to_client).await });
         tokio::spawn(async move {
             let mut chunk = [0; 4_096];
             while let Ok(length @ 1..) = from_client.read(&mut chunk).await {
-                if chunk.starts_with(b"POST /v1/txn") && transactions.fetch_add(1, SeqCst) > 0 {
+                if chunk.starts_with(b"POST /v1/txn") {
                     std::future::pending::<()>().await;
                 }
                 let _ = to_node.write_all(&chunk[..length]).await;
@@ -167,18 +167,18 @@ async fn relay_one_transaction(listener: TcpListener, node: String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn export_is_printed_while_the_delete_still_runs() {
+async fn export_is_printed_before_the_first_batch_without_a_terminal() {
     let cluster = started(1);
     import_keys(&cluster, "p/", 300, "v");
     let before = revision(&cluster, "p/");
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let relay = listener.local_addr().unwrap();
     let node = cluster.url(1).replace("http://", "");
-    tokio::spawn(relay_one_transaction(listener, node));
-    let line = format!("'{PROGRAM}' del p/ --prefix --endpoint {relay} --timeout 600");
-    let mut script = Command::new("script");
-    script.args(["-qec", &line, "/dev/null"]);
-    let delete = Running::start(script);
+    tokio::spawn(relay_only_reads(listener, node));
+    let line = format!("exec '{PROGRAM}' del p/ --prefix --endpoint {relay} --timeout 600 2>&1");
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &line]);
+    let delete = Running::start(shell);
     assert!(delete.line().contains("to undo this"));
     let export = delete.line();
     assert!(
@@ -186,7 +186,47 @@ async fn export_is_printed_while_the_delete_still_runs() {
         "{export}"
     );
     let left = output_of(&cluster, "list p/ --keys --all");
-    assert_eq!(left.lines().count(), 300 - 128);
+    assert_eq!(left.lines().count(), 300);
+}
+
+#[test]
+fn delete_that_the_history_cannot_keep_needs_a_flag() {
+    let cluster = Cluster::start(1, &["--history-bytes", "1MiB"]);
+    import_keys(&cluster, "p/", 20, &"v".repeat(100_000));
+    import_keys(&cluster, "q/", 20, &"v".repeat(100_000));
+    import_keys(&cluster, "small/", 20, "v");
+    let setup = "range add upper p/002..q,access add-user root pw,access grant root root,\
+                 access add-user ada pw,access add-role app,access grant ada app,\
+                 access permit app readwrite p/ --prefix,access permit app readwrite q/ --prefix,\
+                 access permit app readwrite small/ --prefix,access enable";
+    setup
+        .split(',')
+        .for_each(|line| drop(output_of(&cluster, line)));
+    let del = |flags: &str| {
+        let line = format!("del --prefix --user ada:pw {flags}");
+        let output = super::run(&cluster, &Vec::from_iter(line.split(' ')));
+        (code(&output), String::from_utf8(output.stderr).unwrap())
+    };
+    let keys = || {
+        output_of(&cluster, "list --keys --user root:pw")
+            .lines()
+            .count()
+    };
+
+    let (status, message) = del("p/");
+    for part in ["20 keys", "Nothing was deleted", "--save-old", "--yes"] {
+        assert!(message.contains(part), "{message}");
+    }
+    assert_eq!((status, keys()), (1, 60));
+    let (status, undo) = del("small/");
+    assert!(
+        status == 0 && undo.contains("raftwerk export small/"),
+        "{undo}"
+    );
+    assert_eq!(del("p/ --yes"), (0, String::new()));
+    let file = cluster.other_scratch_file();
+    assert_eq!(del(&format!("q/ --save-old {}", file.display())).0, 0);
+    assert_eq!(keys(), 0);
 }
 
 #[test]

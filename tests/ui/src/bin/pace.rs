@@ -71,7 +71,7 @@ async fn main() -> Result<()> {
     // Split the benchmark's keys into equal key ranges, each with its own Raft group. The keys are
     // spread over all 32-bit numbers.
     let range_start = |index: u64| format!("bench/{:010}", (index << 32) / RANGES);
-    let cleared = bench.command("del --prefix bench/")?.output()?;
+    let cleared = bench.command("del --prefix --yes bench/")?.output()?;
     ensure!(cleared.status.success(), "{cleared:?}");
     for index in 0..RANGES {
         let add = format!(

@@ -99,6 +99,30 @@ pub fn json_bound(entries: &[Entry]) -> usize {
     entries.iter().map(bound).sum()
 }
 
+/// The size of a prefix, and how much of it the history could keep after a delete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PrefixSize {
+    /// Bytes of the keys and values. Only the first 500,000 keys of each range count.
+    pub bytes: u64,
+    /// The lowest current limit on the history, among the ranges that have such keys. Absent if
+    /// there are no keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_limit: Option<u64>,
+}
+
+impl PrefixSize {
+    fn and(self, other: PrefixSize) -> PrefixSize {
+        PrefixSize {
+            bytes: self.bytes + other.bytes,
+            history_limit: self
+                .history_limit
+                .into_iter()
+                .chain(other.history_limit)
+                .min(),
+        }
+    }
+}
+
 /// Response to `GET /v1/browse`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BrowsePage {
@@ -121,6 +145,9 @@ pub struct BrowsePage {
     /// Revision at which each range was read, if the prefix spans several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revisions: Vec<RangeRevision>,
+    /// With `show=size`, the size of the keys with the prefix.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<PrefixSize>,
 }
 
 impl BrowsePage {
@@ -153,6 +180,10 @@ impl BrowsePage {
         }
         self.items = all.into_values().take(limit).collect();
         self.end_at(end.as_deref());
+        self.size = match self.revisions[..] {
+            [] => part.size,
+            _ => self.size.zip(part.size).map(|(sum, part)| sum.and(part)),
+        };
         self.keys += part.keys;
         self.restricted |= part.restricted;
         let revision = part.revision;

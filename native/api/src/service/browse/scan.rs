@@ -4,7 +4,7 @@
 //! however many keys it holds. A search visits keys, and stops after [`SEARCH_BYTES`]. Deletions
 //! come from the MVCC history, which is bounded separately.
 
-use super::bodies::{BrowsePage, Entry, PREVIEW_BYTES, VersionPage};
+use super::bodies::{BrowsePage, Entry, PREVIEW_BYTES, PrefixSize, VersionPage};
 use crate::encoding::bytes;
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store};
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,9 @@ const SEARCH_BYTES: usize = 32 << 20;
 
 /// Each searched key counts as this many extra bytes toward [`SEARCH_BYTES`].
 const VISIT_BYTES: usize = 64;
+
+/// The number of keys whose size one request adds up in one store.
+const MEASURED_KEYS: usize = 500_000;
 
 /// The number of keys read from the store at a time.
 const BATCH: u64 = 256;
@@ -41,6 +44,9 @@ pub struct Listing {
     /// Values are searched, too.
     pub values: bool,
     pub limit: usize,
+    /// Reports a [`PrefixSize`] instead of entries. It is no [`Show`], which 0.10.0 could not decode.
+    #[serde(default)]
+    pub measures: bool,
 }
 
 /// Case-folds bytes for searching. Invalid UTF-8 matches only itself.
@@ -206,6 +212,36 @@ pub fn page(store: &Store, readable: &[Keys], listing: &Listing) -> BrowsePage {
         Show::Deleted => builder.add_deleted(store, readable),
     }
     builder.page
+}
+
+/// Like [`page`], but only counts and measures the keys.
+pub fn measure(store: &Store, readable: &[Keys], history_limit: u64) -> BrowsePage {
+    let batches = readable.iter().flat_map(|part| {
+        let mut last: Option<Payload> = None;
+        std::iter::from_fn(move || {
+            let range = Range {
+                limit: BATCH,
+                ..Range::of(part.clone().after(last.as_deref()))
+            };
+            let items = read(store, &range);
+            last = Some(items.last()?.key.clone());
+            Some(items)
+        })
+    });
+    let items = batches.flatten().take(MEASURED_KEYS);
+    let keys = count(store, readable, &Keys::all());
+    let size = PrefixSize {
+        bytes: items
+            .map(|item| (item.key.len() + item.value.len()) as u64)
+            .sum(),
+        history_limit: (keys > 0).then_some(history_limit),
+    };
+    BrowsePage {
+        keys,
+        revision: store.revision(),
+        size: Some(size),
+        ..BrowsePage::default()
+    }
 }
 
 /// A key's value at `revision`, unless it did not exist or has been compacted.

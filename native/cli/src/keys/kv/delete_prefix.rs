@@ -4,13 +4,13 @@
 //! rerunning the command deletes the rest. It reports a definite failure only if no key was
 //! deleted.
 
+use super::estimate::{NO_UNDO, check_undo};
 use super::list::key;
 use super::pages::request_page;
 use super::undo::Undo;
-use super::{name, path};
+use super::{DelFlags, name, path};
 use crate::base::output::{Failure, Output};
 use crate::base::progress::Progress;
-use crate::client::ClientFlags;
 use crate::client::endpoints::{Endpoints, NODE_ERRORS, parse_json};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
@@ -23,7 +23,6 @@ use raftwerk_wire::problem::ErrorKind::{AcrossRanges, Denied, NoSpace, TooLarge}
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use serde_json::json;
-use std::collections::BTreeMap;
 
 /// The limit on the keys of one transaction. With base64, it stays below a proxy's usual 1 MiB.
 const MAX_BATCH_BYTES: usize = 512 << 10;
@@ -32,14 +31,13 @@ const MAX_BATCH_BYTES: usize = 512 << 10;
 pub async fn delete_prefix(
     endpoints: &Endpoints,
     prefix: &[u8],
-    dry_run: bool,
-    flags: &ClientFlags,
+    flags: &DelFlags,
 ) -> Result<Output, Failure> {
+    let dry_run = flags.dry_run;
     let mut deletion = Deletion {
         count: 0,
         progress: Progress::new(if dry_run { "found" } else { "deleted" }, "keys", None),
-        undo: Undo::new(prefix, flags),
-        listed_at: BTreeMap::new(),
+        undo: (!dry_run && !flags.yes).then(|| Undo::new(prefix, &flags.client_flags)),
         sends_single_keys: false,
     };
     let result = deletion.run(endpoints.clone(), prefix, dry_run).await;
@@ -54,7 +52,7 @@ pub async fn delete_prefix(
             json!({ "deleted": count }),
             format!("deleted {count} {keys}"),
         )),
-        Err(failure) if dry_run => Err(failure),
+        Err(failure) if dry_run || failure.kind == NO_UNDO => Err(failure),
         Err(mut failure) => {
             let prefix = name(prefix);
             failure.detail +=
@@ -82,9 +80,7 @@ fn is_temporary(failure: &Failure) -> bool {
 struct Deletion<'a> {
     count: u64,
     progress: Progress,
-    undo: Undo<'a>,
-    /// The revision at which each range was read for the current page.
-    listed_at: BTreeMap<String, u64>,
+    undo: Option<Undo<'a>>,
     /// Set once a node has rejected a transaction for lack of space.
     sends_single_keys: bool,
 }
@@ -97,6 +93,9 @@ impl Deletion<'_> {
         prefix: &[u8],
         dry_run: bool,
     ) -> Result<(), Failure> {
+        if self.undo.is_some() {
+            check_undo(&endpoints, prefix).await?;
+        }
         let start = format!(
             "/v1/kv?limit=1000&keys_only=true&prefix={}",
             percent_encode(prefix)
@@ -110,16 +109,9 @@ impl Deletion<'_> {
                 ..failure
             })?;
             let keys = page.items.iter().map(key).collect::<Result<Vec<_>, _>>()?;
-            self.undo.spans_ranges |= !page.revisions.is_empty();
-            self.listed_at = BTreeMap::from_iter(
-                page.revisions
-                    .into_iter()
-                    .map(|read| (read.range, read.revision)),
-            );
-            self.listed_at
-                .entry(range_of(&response))
-                .or_insert(page.revision);
-            self.listed_at.retain(|_, revision| *revision > 0);
+            if let Some(undo) = self.undo.as_mut().filter(|_| !keys.is_empty()) {
+                undo.print(&page, range_of(&response), &mut self.progress);
+            }
             if dry_run {
                 self.count += keys.len() as u64;
                 self.progress.update(self.count);
@@ -145,15 +137,8 @@ impl Deletion<'_> {
                     self.progress.update(self.count);
                     continue;
                 };
-                if failure.outcome_unknown {
-                    // The batch may be gone, and no response has named its range.
-                    for (range, revision) in &self.listed_at {
-                        self.undo.record(range, *revision, &mut self.progress);
-                    }
-                    return Err(failure);
-                }
                 match failure.server_error {
-                    _ if !can_split => return Err(failure),
+                    _ if failure.outcome_unknown || !can_split => return Err(failure),
                     Some(NoSpace) => self.sends_single_keys = true,
                     Some(AcrossRanges | Denied | TooLarge) => {}
                     _ => return Err(failure),
@@ -170,16 +155,11 @@ impl Deletion<'_> {
         endpoints: &Endpoints,
         keys: &[Vec<u8>],
     ) -> Result<(), Failure> {
-        let (response, revision, deleted, retried) = if let [only] = keys {
+        let (deleted, retried) = if let [only] = keys {
             let (response, retried) =
                 send(endpoints, Method::DELETE, &path(only)?, Bytes::new()).await?;
             let result: WriteResult = parse_json(&response)?;
-            (
-                response,
-                result.revision,
-                u64::from(result.deleted != Some(false)),
-                retried,
-            )
+            (u64::from(result.deleted != Some(false)), retried)
         } else {
             let (response, retried) =
                 send(endpoints, Method::POST, "/v1/txn", transaction(keys)).await?;
@@ -188,30 +168,21 @@ impl Deletion<'_> {
                 StepResult::Delete { deleted } => *deleted,
                 _ => 0,
             });
-            (response, result.revision, counts.sum(), retried)
+            (counts.sum(), retried)
         };
         // After a retry, a missing key counts as deleted by the first attempt.
         self.count += if retried { keys.len() as u64 } else { deleted };
-        let range = range_of(&response);
-        // The revision of a lost first attempt is unknown, but it followed the list.
-        let before = match retried {
-            true => self.listed_at.get(&range).copied(),
-            false => (deleted > 0).then(|| revision - 1),
-        };
-        if let Some(before) = before {
-            self.undo.record(&range, before, &mut self.progress);
-        }
         Ok(())
     }
 }
 
 /// The range that has served a request.
-fn range_of(response: &Response) -> String {
+fn range_of(response: &Response) -> &str {
     let name = response
         .headers
         .get(HEADER_RANGE)
         .and_then(|name| name.to_str().ok());
-    name.unwrap_or(MAIN).to_string()
+    name.unwrap_or(MAIN)
 }
 
 fn transaction(keys: &[Vec<u8>]) -> Bytes {

@@ -3,18 +3,18 @@
 use crate::base::progress::Progress;
 use crate::client::ClientFlags;
 use crate::keys::files::argument;
+use raftwerk_wire::client::ListPage;
 use std::collections::BTreeSet;
-use std::io::{IsTerminal, stderr};
 use std::os::unix::ffi::OsStrExt;
 
-/// Prints one export per range while the delete runs, so that an interruption cannot withhold it.
+/// Prints one export per range before its first key is deleted, so that an interruption cannot withhold it.
 pub struct Undo<'a> {
     prefix: &'a [u8],
     flags: &'a ClientFlags,
     /// The ranges whose export has been printed.
     printed: BTreeSet<String>,
     /// Whether the prefix spans several ranges.
-    pub spans_ranges: bool,
+    spans_ranges: bool,
 }
 
 impl<'a> Undo<'a> {
@@ -27,11 +27,20 @@ impl<'a> Undo<'a> {
         }
     }
 
-    /// Notes that a range's keys were still there at `revision`. The first note for a range prints
-    /// its export, if a person is watching and a command line can hold the prefix.
-    pub fn record(&mut self, range: &str, revision: u64, progress: &mut Progress) {
-        let is_shown = stderr().is_terminal() && !self.flags.json && !self.prefix.contains(&0);
-        if !is_shown || !self.printed.insert(range.to_string()) {
+    /// Prints the export of each range that `page` is the first to list. `range` has served the page,
+    /// unless it spans several.
+    pub fn print(&mut self, page: &ListPage, range: &str, progress: &mut Progress) {
+        self.spans_ranges |= !page.revisions.is_empty();
+        if page.revisions.is_empty() {
+            self.print_once(range, page.revision, progress);
+        }
+        for read in &page.revisions {
+            self.print_once(&read.range, read.revision, progress);
+        }
+    }
+
+    fn print_once(&mut self, range: &str, revision: u64, progress: &mut Progress) {
+        if !self.printed.insert(range.to_string()) {
             return;
         }
         let heading = match self.printed.len() {
@@ -53,24 +62,26 @@ impl<'a> Undo<'a> {
         }
         words += &format!(" --output {file}{}", connection_flags(self.flags));
         let prefix = argument(self.prefix);
+        // A password must be neither printed nor passed as an argument.
+        let login = self
+            .flags
+            .login
+            .as_ref()
+            .and_then(|login| login.split_once(':'));
+        let variable = login.map_or(String::new(), |(name, _)| {
+            format!("RAFTWERK_USER={}:PASSWORD ", argument(name.as_bytes()))
+        });
         match prefix.trim_start_matches(['$', '\'']).starts_with('-') {
-            true => format!("  raftwerk export {words} -- {prefix}"),
-            false => format!("  raftwerk export {prefix} {words}"),
+            true => format!("  {variable}raftwerk export {words} -- {prefix}"),
+            false => format!("  {variable}raftwerk export {prefix} {words}"),
         }
     }
 }
 
-/// The flags that reach the same cluster as the same user, each after a space. A placeholder stands
-/// for a password.
+/// The flags that reach the same cluster as the same user, each after a space.
 fn connection_flags(flags: &ClientFlags) -> String {
     let endpoints = (!flags.endpoints.is_empty()).then(|| flags.endpoints.join(","));
-    let user = flags
-        .login
-        .as_ref()
-        .map(|login| match login.split_once(':') {
-            Some((name, _)) => format!("{name}:PASSWORD"),
-            None => login.clone(),
-        });
+    let user = flags.login.clone().filter(|login| !login.contains(':'));
     let mut text = String::new();
     for (flag, value) in [("endpoint", endpoints), ("user", user)] {
         text.extend(value.map(|value| format!(" --{flag} {}", argument(value.as_bytes()))));

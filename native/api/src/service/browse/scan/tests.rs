@@ -25,6 +25,7 @@ fn listing(show: Show, contains: &str) -> Listing {
         contains: folded(contains.as_bytes()),
         values: false,
         limit: 100,
+        measures: false,
     }
 }
 
