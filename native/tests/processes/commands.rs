@@ -13,6 +13,7 @@ mod outcomes;
 mod prefixes;
 mod proxied;
 mod reference;
+mod register;
 mod running;
 mod startup;
 pub mod tls;

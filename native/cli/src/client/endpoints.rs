@@ -221,6 +221,14 @@ impl Endpoints {
         endpoints
     }
 
+    /// The same endpoints, for only the cluster with this ID.
+    pub fn in_cluster(&self, cluster: HeaderValue) -> Endpoints {
+        Endpoints {
+            cluster: Arc::new(cluster.into()),
+            ..self.clone()
+        }
+    }
+
     /// Sends a single `GET` to a full URL, without retries.
     ///
     /// # Errors

@@ -1,23 +1,28 @@
 //! `register`: keeps a service's DNS record alive under a lease while its command runs.
 //!
 //! Unlike a lost lock, a lost record harms no other process, so the command keeps running and the
-//! record is recreated. DNS records never leave `main`, so range operations do not affect them.
+//! record is recreated, even in a recovered or restored cluster. DNS records never leave `main`, so
+//! range operations do not affect them.
 
 use crate::base::output::{Failure, Output, emit, print_stderr};
 use crate::base::terminal;
 use crate::client::ClientFlags;
-use crate::client::endpoints::Endpoints;
+use crate::client::endpoints::{Endpoints, invalid_response, parse_json};
 use crate::jobs::lease::LeaseKeeper;
 use crate::jobs::lock::{Job, Signals, not_run, wrapper};
 use anyhow::{anyhow, bail};
 use clap::{Args, value_parser};
 use hyper::body::Bytes;
-use hyper::http::Method;
+use hyper::http::{HeaderValue, Method};
 use raftwerk_api::dns::{DOMAIN, RECORD_BYTES, key_of};
 use raftwerk_disk::identity::generate_id;
 use raftwerk_peers::seeds;
 use raftwerk_server::options::units;
+use raftwerk_wire::client::Status;
 use raftwerk_wire::encoding::percent_encode;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
+use serde::Deserialize;
 use serde_json::json;
 use std::cell::RefCell;
 use std::ffi::OsString;
@@ -39,6 +44,12 @@ start, or 2 if it was stopped in this way. See `raftwerk help lock` for terminal
 
 /// The delay before recreating a lost record.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The delay between checks of a cluster that is waiting for its restore.
+const RESTORE_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A restore or recovery takes its revision from a clock, which has long passed this value.
+const MIN_RESTORED_REVISION: u64 = 1 << 32;
 
 /// The delay from SIGTERM to SIGKILL, once the service can no longer be registered.
 const GRACE: Duration = Duration::from_secs(10);
@@ -132,7 +143,7 @@ async fn register(
         failure = signals.interruption() => return Err(failure),
     };
     let published = tokio::select! {
-        published = registration.publish() => published.map_err(not_run),
+        published = registration.publish(endpoints) => published.map_err(not_run),
         failure = signals.interruption() => Err(failure),
     };
     let status = match published {
@@ -234,15 +245,15 @@ impl<'a> Registration<'a> {
     }
 
     /// Puts the record under a new lease.
-    async fn publish(&self) -> Result<Rc<LeaseKeeper>, Failure> {
-        let keeper = Rc::new(LeaseKeeper::grant(self.endpoints, self.seconds).await?);
+    async fn publish(&self, endpoints: &Endpoints) -> Result<Rc<LeaseKeeper>, Failure> {
+        let keeper = Rc::new(LeaseKeeper::grant(endpoints, self.seconds).await?);
         self.lease.replace(Some(Rc::clone(&keeper)));
         let lease = keeper.lease.lease;
         let path = format!(
             "/v1/kv/{}?lease={lease}",
             percent_encode(self.key.as_bytes())
         );
-        self.endpoints
+        endpoints
             .request(Method::PUT, &path, self.value.clone())
             .await?;
         Ok(keeper)
@@ -251,6 +262,7 @@ impl<'a> Registration<'a> {
     /// Renews the lease, and publishes the record again whenever the lease is lost. Returns only if
     /// the user is rejected.
     async fn keep_registered(&self, mut keeper: Rc<LeaseKeeper>) -> Failure {
+        let mut endpoints = self.endpoints.clone();
         loop {
             let mut failure = keeper.keep_alive().await;
             // Each kind of error is printed only once in a row.
@@ -259,7 +271,9 @@ impl<'a> Registration<'a> {
                 if failure.is_access_denied() {
                     return failure;
                 }
-                if failure.kind != last_printed_kind {
+                if failure.server_error == Some(ErrorKind::OtherCluster) {
+                    endpoints = self.wait_for_restore().await;
+                } else if failure.kind != last_printed_kind {
                     print_stderr(&format!(
                         "raftwerk: registering {} again: {}",
                         self.key, failure.detail
@@ -267,11 +281,64 @@ impl<'a> Registration<'a> {
                     last_printed_kind = failure.kind;
                 }
                 sleep(RETRY_DELAY).await;
-                match self.publish().await {
+                match self.publish(&endpoints).await {
                     Ok(keeper) => break keeper,
                     Err(next) => failure = next,
                 }
             };
         }
     }
+
+    /// Waits until the cluster that has replaced the old one has its data. A record in an empty
+    /// cluster would block the restore. A rejected user is no reason to stop, because the restore
+    /// brings the users.
+    async fn wait_for_restore(&self) -> Endpoints {
+        let mut last_printed_kind = String::new();
+        loop {
+            let failure = match restored_cluster(self.endpoints).await {
+                Ok(endpoints) => {
+                    let key = &self.key;
+                    print_stderr(&format!("raftwerk: registering {key} in the new cluster"));
+                    return endpoints;
+                }
+                Err(failure) => failure,
+            };
+            if failure.kind != last_printed_kind {
+                print_stderr(&format!(
+                    "raftwerk: the cluster was replaced, and {} waits for its restore: {}",
+                    self.key, failure.detail
+                ));
+                last_printed_kind = failure.kind;
+            }
+            sleep(RESTORE_POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// The response of `GET /v1/browse`, which counts the keys that the user may read.
+#[derive(Deserialize)]
+struct Contents {
+    keys: u64,
+    revision: u64,
+}
+
+/// Binds the endpoints to the cluster that now serves them. Fails if it is new and empty.
+async fn restored_cluster(endpoints: &Endpoints) -> Result<Endpoints, Failure> {
+    let (_, response) = endpoints
+        .request(Method::GET, "/v1/cluster", Bytes::new())
+        .await?;
+    let cluster = parse_json::<Status>(&response)?.cluster;
+    let endpoints = endpoints.in_cluster(cluster.try_into().map_err(invalid_response)?);
+    // `main` comes first, because a recovered cluster may have lost its ranges.
+    for range in [Some(HeaderValue::from_static(MAIN)), None] {
+        let scope = endpoints.in_range(range);
+        let (_, response) = scope
+            .request(Method::GET, "/v1/browse?limit=1", Bytes::new())
+            .await?;
+        let contents: Contents = parse_json(&response)?;
+        if contents.keys > 0 || contents.revision >= MIN_RESTORED_REVISION {
+            return Ok(endpoints);
+        }
+    }
+    Err(Failure::new("empty", "it is still empty"))
 }
