@@ -10,7 +10,7 @@ use raftwerk_check::{
 };
 use raftwerk_server::signals::Signals;
 use std::ffi::OsString;
-use std::io::{IsTerminal, Write, stderr, stdout};
+use std::io::{IsTerminal, Write, stderr};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -259,10 +259,6 @@ fn show_status(text: &str) {
 
 /// Writes to standard output. A closed pipe, as after `| head`, is not an error.
 fn print(text: &str) -> Result<()> {
-    match stdout().write_all(text.as_bytes()) {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
-            Err(anyhow!("cannot write to standard output: {error}"))
-        }
-        _ => Ok(()),
-    }
+    output::write(text.as_bytes())
+        .map_err(|error| anyhow!("cannot write to standard output: {error}"))
 }

@@ -57,10 +57,35 @@ pub fn escape_bytes(bytes: &[u8]) -> String {
     text
 }
 
+/// Whether a character can command a terminal, or reorder the text around it.
+fn is_terminal_control(ch: char) -> bool {
+    ch.is_control()
+        || matches!(ch, '\u{61c}' | '\u{200e}' | '\u{200f}')
+        || matches!(ch, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Escapes invalid UTF-8, and all control and direction characters except line feeds and tabs. It
+/// uses the escapes of JSON, so that JSON keeps its meaning.
+pub fn escape_for_terminal(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for ch in chunk.valid().chars() {
+            match ch {
+                '\n' | '\t' => text.push(ch),
+                '\r' => text.push_str("\\r"),
+                _ if is_terminal_control(ch) => text += &format!("\\u{:04x}", u32::from(ch)),
+                _ => text.push(ch),
+            }
+        }
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
+}
+
 /// Quotes an argument for a shell. Returns `None` if it has control characters or invalid UTF-8.
 pub fn shell_quote(bytes: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(bytes).ok()?;
-    if text.chars().any(char::is_control) {
+    if text.chars().any(is_terminal_control) {
         return None;
     }
     let is_shell_safe = |ch: char| ch.is_ascii_alphanumeric() || "-_./:,=@%+".contains(ch);
@@ -93,7 +118,13 @@ mod tests {
             let printed = String::from_utf8(output.stdout).unwrap();
             assert_eq!(printed, arg, "{line}");
         }
-        for arg in [&b"a\nb"[..], b"\x1b[2J", b"\xff", "\u{9b}2J".as_bytes()] {
+        for arg in [
+            &b"a\nb"[..],
+            b"\x1b[2J",
+            b"\xff",
+            "\u{9b}2J".as_bytes(),
+            "a\u{202e}".as_bytes(),
+        ] {
             assert_eq!(shell_quote(arg), None);
         }
     }
@@ -102,6 +133,20 @@ mod tests {
     fn bytes_are_shown_on_one_line() {
         assert_eq!(escape_bytes(b"a\tb\\\n\xffz\x1b"), r"a\tb\\\n\xffz\u{1b}");
         assert_eq!(escape_bytes("\"Zürich\"".as_bytes()), "\"Zürich\"");
+    }
+
+    #[test]
+    fn terminal_gets_only_text_and_json_keeps_its_meaning() {
+        assert_eq!(
+            escape_for_terminal(b"a\r\x1b[2K\x9b\x7f"),
+            r"a\r\u001b[2K\x9b\u007f"
+        );
+        let text = "Zürich\t\\ שלום 👩\u{200d}💻\n";
+        assert_eq!(escape_for_terminal(text.as_bytes()), text);
+        let value = "\\\u{9b}\u{202e}\u{2066}\u{200f}";
+        let json = escape_for_terminal(&serde_json::to_vec(value).unwrap());
+        assert!(json.is_ascii(), "{json}");
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), value);
     }
 
     #[test]

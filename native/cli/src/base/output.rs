@@ -1,9 +1,10 @@
 //! Formats command output and maps failures to exit statuses.
 
+use crate::base::encoding::escape_for_terminal;
 use crate::base::terminal;
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::{Value, json};
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::process::ExitCode;
 
@@ -207,11 +208,16 @@ pub fn print_stderr(text: &str) {
     let _ = write_to(io::stderr(), format!("{text}\n").as_bytes());
 }
 
+/// All text passes through here, so that no stored value can control a terminal. Pipes stay exact.
 fn write_to(mut out: impl Write + AsFd, bytes: &[u8]) -> io::Result<()> {
     if terminal::rejects_output(&out) {
         return Ok(());
     }
-    out.write_all(bytes).and_then(|()| out.flush())
+    match out.as_fd().is_terminal() {
+        true => out.write_all(escape_for_terminal(bytes).as_bytes())?,
+        false => out.write_all(bytes)?,
+    }
+    out.flush()
 }
 
 /// Aligns rows under a header.
@@ -237,7 +243,7 @@ fn pretty(value: &Value) -> Vec<u8> {
 }
 
 /// Writes to standard output. It is not an error if the reader stops early, as `head` does.
-fn write(bytes: &[u8]) -> io::Result<()> {
+pub fn write(bytes: &[u8]) -> io::Result<()> {
     match write_to(io::stdout(), bytes) {
         Err(err) if err.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written,

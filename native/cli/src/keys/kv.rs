@@ -277,7 +277,7 @@ pub async fn get(endpoints: &Endpoints, flags: &GetFlags) -> Result<Output, Fail
     Ok(Output { json, plain, note })
 }
 
-/// Piped values are unchanged. On a terminal, a newline is added so that the prompt starts on its
+/// On a terminal, a newline is added so that the prompt starts on its
 /// own line.
 fn format_value(value: &[u8], terminal: bool) -> Vec<u8> {
     let mut plain = value.to_vec();
