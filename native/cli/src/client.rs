@@ -32,9 +32,9 @@ pub struct ClientFlags {
     /// Command timeout. Requests that are known to have had no effect are retried until it expires.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = units::within::<i64>(units::seconds, 1..=600))]
     pub timeout: i64,
-    /// Credentials, or only a name with --password-file. Other local users can see a password in
-    /// command-line arguments [env: RAFTWERK_USER]
-    #[arg(long = "user", value_name = "NAME:PASSWORD")]
+    /// User name, with --password-file. NAME:PASSWORD also works, but other local users can see
+    /// arguments, so put that form in the variable [env: RAFTWERK_USER]
+    #[arg(long = "user", value_name = "NAME")]
     pub login: Option<String>,
     /// File whose first line is the password of --user [env: RAFTWERK_PASSWORD_FILE]
     #[arg(long, value_name = "FILE")]

@@ -16,6 +16,7 @@ mod reference;
 mod register;
 mod running;
 mod startup;
+mod terminal;
 pub mod tls;
 mod txn;
 mod unused;

@@ -103,8 +103,8 @@ fn complete_login(
         return Ok((!user.is_empty()).then(|| user.to_string()));
     }
     let Some(path) = password_file.or(default_file) else {
-        let message = "--user and RAFTWERK_USER must have the form NAME:PASSWORD, unless \
-                       --password-file is set";
+        let message = "the user needs a password: add --password-file FILE, or set \
+                       RAFTWERK_USER=NAME:PASSWORD instead of --user";
         return Err(Failure::new("usage", message));
     };
     let password = read_password_file(path)?;

@@ -4,7 +4,7 @@ pub mod init;
 
 use crate::base::encoding::escape_bytes;
 use crate::base::hints;
-use crate::base::output::{Failure, Output, print_stderr, warn};
+use crate::base::output::{Failure, Output, warn};
 use crate::client::ClientFlags;
 use crate::client::credentials::{ACCESS_PATH, is_file_name, password_from};
 use crate::client::endpoints::{Endpoints, parse_json};
@@ -20,7 +20,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub const HELP: &str = "\
-Without a subcommand, lists users and roles. A password of `-` is read from standard input.
+Without a subcommand, lists users and roles. A password of `-` is read from standard input, or from
+a hidden prompt on a terminal.
 
 Examples:
   raftwerk access init root.password
@@ -141,12 +142,28 @@ fn note(change: &AccessChange) -> Option<String> {
 }
 
 fn read_password() -> Result<String, Failure> {
-    if std::io::stdin().is_terminal() {
-        print_stderr("Enter the password (input is visible; pipe it in to avoid this).");
-    }
-    let password = password_from(std::io::stdin().lock())?;
+    let password = match std::io::stdin().is_terminal() {
+        true => prompt_password()?,
+        false => password_from(std::io::stdin().lock())?,
+    };
     if password.trim() != password {
         warn("the password starts or ends with whitespace, which is kept as part of it");
+    }
+    Ok(password)
+}
+
+/// Prompts twice, because a typo is invisible.
+fn prompt_password() -> Result<String, Failure> {
+    let prompt = |text| {
+        rpassword::prompt_password(text)
+            .map_err(|err| Failure::new("input", format!("cannot read the password: {err}")))
+    };
+    let password = prompt("Password: ")?;
+    if password != prompt("Repeat it: ")? {
+        return Err(Failure::new(
+            "input",
+            "the passwords differ. Nothing was changed",
+        ));
     }
     Ok(password)
 }

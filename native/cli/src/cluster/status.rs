@@ -27,6 +27,7 @@ type Report = Result<Status, NoStatus>;
 #[derive(Clone)]
 enum NoStatus {
     NeedsUser,
+    WrongPassword,
     /// A node has responded that it cannot work.
     Failed(String),
     Other(String),
@@ -35,7 +36,8 @@ enum NoStatus {
 impl fmt::Display for NoStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            NoStatus::NeedsUser => "authentication required: use --user NAME:PASSWORD",
+            NoStatus::NeedsUser => "authentication required: use --user NAME --password-file FILE",
+            NoStatus::WrongPassword => "the user name or the password is wrong",
             NoStatus::Failed(reason) | NoStatus::Other(reason) => reason,
         })
     }

@@ -246,3 +246,18 @@ fn root_backs_up_and_restores_the_longest_value() {
     );
     assert!(as_root(&cluster, "get copy/long") == value);
 }
+
+#[test]
+fn status_tells_a_wrong_password_from_a_missing_one() {
+    let cluster = Cluster::reserve_addresses(1);
+    let _node = cluster.launch(1, "node --data n1 --bootstrap --listen https://@1");
+    std::fs::write(cluster.directory().join("password"), "right").unwrap();
+    let client = "--endpoint https://@1 --cacert n1/tls/ca.pem";
+    cluster.expect_change(&format!("access init password {client}"), "status: 0");
+    cluster.expect_cli(&format!("status {client}"), "authentication required");
+    cluster.expect_cli(
+        &format!("status {client} --user root:other"),
+        "password is wrong",
+    );
+    cluster.expect_cli(&format!("status {client} --user root:right"), "status: 0");
+}

@@ -60,8 +60,11 @@ impl PeerReports {
         } else if let NoStatus::Failed(error) = reason {
             let message = format!("it responds with an error: {error}");
             (message, "Check its log.".to_string())
+        } else if let NoStatus::WrongPassword = reason {
+            let remedy = "Check the password, and whether this node has caught up.";
+            (reason.to_string(), remedy.to_string())
         } else if let NoStatus::NeedsUser = reason {
-            let remedy = "Use --user NAME:PASSWORD.";
+            let remedy = "Use --user NAME --password-file FILE.";
             ("it requires authentication".to_string(), remedy.to_string())
         } else {
             let mut message = "this command cannot reach it".to_string();

@@ -56,7 +56,7 @@ impl Survey {
                 return Ok(survey);
             };
             for (reason, line) in &errors {
-                if matches!(reason, NoStatus::NeedsUser) {
+                if matches!(reason, NoStatus::NeedsUser | NoStatus::WrongPassword) {
                     return Err(Failure::new("unauthenticated", line.clone()));
                 }
             }
@@ -160,7 +160,10 @@ async fn query_status(endpoints: &Endpoints, url: &str) -> Report {
     let response = endpoints.get_once(&url, endpoints.timeout()).await;
     let response = response.map_err(|err| NoStatus::Other(err.to_string()))?;
     if response.status == 401 {
-        return Err(NoStatus::NeedsUser);
+        return Err(match endpoints.credentials {
+            Some(_) => NoStatus::WrongPassword,
+            None => NoStatus::NeedsUser,
+        });
     }
     if !response.status.is_success() {
         use ErrorKind::{Fenced, Starting, Stopping, Unhealthy};
