@@ -3,7 +3,7 @@
 //! etcd silently ignores the keys that it does not know, so working files contain obsolete,
 //! misplaced and misspelled ones. Such a key gets a warning, unless it looks like a protection.
 
-use super::table::handling_of;
+use super::table::{Handling, handling_of};
 use super::yaml::{self, Entry};
 use super::{RawSetting, boolean, canonical_name};
 use anyhow::{Result, anyhow, bail};
@@ -18,6 +18,9 @@ const RENAMED: [(&str, &str); 3] = [
     ("peer-ca-file", "peer-trusted-ca-file"),
     ("log-output", "log-outputs"),
 ];
+
+/// With another value for one of these, an existing node would start without its data.
+const IDENTIFYING: [&str; 2] = ["data-dir", "name"];
 
 /// An unknown key looks like a protection if it has one of these words, or contains a stem.
 const PROTECTIVE_WORDS: [&str; 4] = ["auth", "ca", "cn", "key"];
@@ -39,7 +42,7 @@ const PROTECTIVE_STEMS: [&str; 12] = [
 /// Returns the settings in the text of `file`, keyed by their names in `table`.
 ///
 /// # Errors
-/// The text is not YAML, or has keys that are unsafe to ignore.
+/// The text is not YAML, or has keys that are unsafe to ignore or to repeat.
 pub fn read(
     text: &str,
     file: &str,
@@ -49,8 +52,15 @@ pub fn read(
     let mut errors = Vec::new();
     let entries = yaml::read(text).map_err(|err| anyhow!("{file}: {err}"))?;
     let mut entries = Vec::from_iter(entries.into_iter().map(|entry| (flag(&entry), entry)));
-    // A key that today's etcd reads takes precedence over its older name.
-    entries.sort_by_key(|(name, _)| successor(name).is_some());
+    // Of the entries for one setting, the first in this order counts: the last that etcd reads.
+    entries.reverse();
+    entries.sort_by_key(|(name, entry)| {
+        (
+            entry.is_replaced,
+            successor(name).is_some(),
+            is_misplaced(entry),
+        )
+    });
     for (name, entry) in entries {
         let origin = format!("{} in {file}", entry.path.join("."));
         let successor = successor(&name);
@@ -64,7 +74,8 @@ pub fn read(
         }
         let value = in_flag_syntax(name, entry.value);
         let raw = RawSetting { value, origin };
-        let Some(first) = settings.get_mut(name) else {
+        let chosen = settings.get(name);
+        if chosen.is_none() && !entry.is_replaced {
             if name.ends_with("trusted-ca-file") && successor.is_some() {
                 warnings.push(format!(
                     "{} is read as trusted-ca-file, so the port requires certificates, as it did \
@@ -74,18 +85,24 @@ pub fn read(
             }
             settings.insert(name.to_string(), raw);
             continue;
-        };
-        if boolean(&first.value) == boolean(&raw.value) {
-            continue;
         }
-        let ignored = match protects_more(name, &raw.value, &first.value) {
-            true => std::mem::replace(first, raw),
-            false => raw,
-        };
-        warnings.push(format!(
-            "{} has no effect, since {} is set to {:?}",
-            ignored.origin, first.origin, first.value
-        ));
+        let RawSetting { value, origin } = raw;
+        let chosen_value = chosen.map_or("", |chosen| &chosen.value);
+        if IDENTIFYING.contains(&name) && value != chosen_value {
+            errors.push(format!(
+                "{origin}: it is set to both {value:?} and {chosen_value:?}. Keep only the value \
+                 that this node has run with; etcd uses the last"
+            ));
+        } else if boolean(&value) != boolean(chosen_value) {
+            warnings.push(match chosen {
+                Some(chosen) => format!(
+                    "{origin} has no effect with the value {value:?}, since {} is set to \
+                     {chosen_value:?}",
+                    chosen.origin
+                ),
+                None => format!("{origin} has no effect, since its key or section is repeated"),
+            });
+        }
     }
     if !errors.is_empty() {
         bail!(errors.join("\n"));
@@ -120,20 +137,36 @@ fn successor(name: &str) -> Option<&'static str> {
 /// In the file, etcd's durations are nanoseconds. Releases up to 0.9.0 read them as milliseconds,
 /// and small numbers keep that meaning.
 fn in_flag_syntax(name: &str, value: String) -> String {
-    match value.parse::<u64>() {
-        Ok(nanos @ 1_000_000..) if name == "watch-progress-notify-interval" => {
+    // A name or a path keeps its spelling, even if it looks like a number.
+    let is_text = IDENTIFYING.contains(&name) || name.ends_with("-file");
+    let may_be_number = !is_text && matches!(handling_of(name), Some(Handling::Flag(_)));
+    match whole_number(&value).filter(|_| may_be_number) {
+        Some(nanos @ 1_000_000..) if name == "watch-progress-notify-interval" => {
             format!("{}ms", nanos / 1_000_000)
         }
-        _ => value,
+        Some(number) => number.to_string(),
+        None => value,
     }
 }
 
-/// The first value of a repeated setting counts, unless only the `later` one protects the port.
-fn protects_more(name: &str, later: &str, first: &str) -> bool {
-    let uses_tls = |urls: &str| urls.contains("https://");
-    (name.starts_with("listen-") && uses_tls(later) && !uses_tls(first))
-        || (name.ends_with("client-cert-auth") && boolean(later) == "true")
-        || (name == "tls-min-version" && later == "TLS1.3")
+/// Converts a number to decimal digits, if it is whole. etcd follows YAML 1.1, and Helm prints large
+/// numbers with an exponent.
+fn whole_number(text: &str) -> Option<i64> {
+    let digits = text.replace('_', "");
+    let mut prefixes = [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)].into_iter();
+    let integer = prefixes
+        .find_map(|(prefix, radix)| i64::from_str_radix(digits.strip_prefix(prefix)?, radix).ok());
+    let float = digits.parse::<f64>().ok();
+    let float = float.filter(|number| number.fract() == 0.0 && number.abs() < i64::MAX as f64);
+    integer.or(float.map(|number| number as i64))
+}
+
+/// Whether etcd would ignore this spelling of a setting that also has a place in a section.
+fn is_misplaced(entry: &Entry) -> bool {
+    match &entry.path[..] {
+        [_, key] => key.to_lowercase().starts_with("peer-"),
+        _ => true,
+    }
 }
 
 /// Why an unknown key must not be ignored, if so.
@@ -211,19 +244,65 @@ mod tests {
     }
 
     #[test]
-    fn repeated_key_keeps_its_first_value_unless_that_protects_less() {
-        assert_eq!(parsed("name: a\nname: b").0, "name=a");
-        let urls = "listen-peer-urls: http://a:1\nlisten-peer-urls: https://a:1";
-        assert_eq!(parsed(urls).0, "listen-peer-urls=https://a:1");
-        let versions = "tls-min-version: TLS1.2\ntls-min-version: TLS1.3";
-        assert_eq!(parsed(versions).0, "tls-min-version=TLS1.3");
-        for (first, later) in [("false", "true"), ("true", "false")] {
-            let (settings, warnings) = parsed(&format!(
-                "peer-transport-security: {{client-cert-auth: {first}, peer-client-cert-auth: {later}}}"
-            ));
-            assert_eq!(settings, "peer-client-cert-auth=true");
+    fn repeated_key_gets_the_value_that_etcd_uses() {
+        for (text, expected) in [
+            ("cors: a\ncors: b\ncors: c", "cors=c"),
+            ("cors: a\ncors:", ""),
+            (
+                "client-transport-security: {cert-file: a, key-file: k}\n\
+                 client-transport-security: {cert-file: b}",
+                "cert-file=b",
+            ),
+            (
+                "client-transport-security: {cert-file: a}\ncert-file: b",
+                "cert-file=a",
+            ),
+            (
+                "peer-transport-security: {client-cert-auth: true, peer-client-cert-auth: false}",
+                "peer-client-cert-auth=true",
+            ),
+        ] {
+            let (settings, warnings) = parsed(text);
+            assert_eq!(settings, expected);
             assert!(warnings.contains("has no effect"), "{warnings}");
         }
+    }
+
+    #[test]
+    fn conflicting_name_or_data_dir_is_rejected() {
+        for text in [
+            "name: a\nname: b",
+            "data-dir: a\nData-Dir: b",
+            "data-dir: a\ndata-dir:",
+        ] {
+            let error = read(text, "f", &mut Vec::new()).unwrap_err().to_string();
+            assert!(error.contains("is set to both \"a\" and"), "{error}");
+        }
+        // etcd's sample file has an empty `data-dir`, to which scripts append their own.
+        for text in ["data-dir:\ndata-dir: a", "data-dir: a\ndata-dir: a"] {
+            assert_eq!(parsed(text), ("data-dir=a".to_string(), String::new()));
+        }
+    }
+
+    #[test]
+    fn numbers_are_read_as_in_etcd_but_names_keep_their_spelling() {
+        for (text, expected) in [
+            ("8.589934592e+09", "8589934592"),
+            ("0x200000000", "8589934592"),
+            ("10_000", "10000"),
+            ("010000", "4096"),
+            ("0", "0"),
+            ("-1", "-1"),
+            ("1.5", "1.5"),
+            ("8GiB", "8GiB"),
+        ] {
+            let (settings, _) = parsed(&format!("quota-backend-bytes: {text}"));
+            assert_eq!(settings, format!("quota-backend-bytes={expected}"));
+        }
+        assert_eq!(
+            parsed("name: 01\ndata-dir: 1e3\ninitial-cluster-token: 1_0").0,
+            "data-dir=1e3 initial-cluster-token=1_0 name=01"
+        );
     }
 
     #[test]

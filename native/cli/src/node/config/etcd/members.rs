@@ -19,7 +19,8 @@ pub struct BootstrapFlags {
 /// Derives the flags for the member `name` from etcd's member `list` and cluster `token`.
 pub fn bootstrap_flags(list: &str, token: &str, name: &str) -> Result<BootstrapFlags> {
     let mut members = BTreeMap::new();
-    for member in list.split(',') {
+    // As in etcd, an empty entry is skipped. Templates often leave a comma at the end.
+    for member in list.split(',').filter(|member| !member.trim().is_empty()) {
         let syntax_error = "a member must look like NAME=http://host:port or 1=http://host:port";
         let (name, url) = member.trim().split_once('=').context(syntax_error)?;
         let id = short_hash(format!("{url}{token}").as_bytes());
@@ -83,5 +84,14 @@ mod tests {
             (0x8e9e_05c5_2164_694d & MAX_NODE_ID).to_string()
         );
         assert_eq!(flags.cluster_id, "cdf818194e3a8c32");
+    }
+
+    #[test]
+    fn trailing_comma_is_skipped() {
+        let members = |list| bootstrap_flags(list, "token", "a").unwrap().initial_cluster;
+        assert_eq!(
+            members("a=http://a:1,b=http://b:1,"),
+            members("a=http://a:1,b=http://b:1")
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! Flattens the YAML of etcd's `--config-file` into key paths and values.
 
 use anyhow::{Context, Result, anyhow, bail};
-use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
+use granit_parser::{Event, Parser, ScalarStyle, StrInput};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The limit on the keys and values that aliases and nesting may repeat. Without it, a few lines
@@ -23,6 +23,8 @@ pub struct Entry {
     pub value: String,
     /// Whether an alias repeats this value elsewhere.
     pub is_aliased: bool,
+    /// Whether a later key repeats one in `path`, and so discards this value.
+    pub is_replaced: bool,
     /// The anchors of the value and of the collections around it.
     anchors: Vec<usize>,
 }
@@ -39,14 +41,22 @@ pub fn read(text: &str) -> Result<Vec<Entry>> {
     let mut entries = Vec::new();
     loop {
         match reader.next()? {
-            Event::StreamEnd => break,
-            Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd => {}
-            Event::SequenceStart(..) => return Err(reader.syntax_error()),
+            Event::StreamEnd { .. } => break,
+            Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {
+            }
+            Event::SequenceStart { .. } => return Err(reader.syntax_error()),
             event => {
+                let line = reader.line;
                 let mut document = reader.node(event, 0)?;
                 document.retain(|entry| !entry.value.is_empty());
                 if document.iter().any(|entry| entry.path.is_empty()) {
                     return Err(reader.syntax_error());
+                }
+                if !entries.is_empty() && !document.is_empty() {
+                    bail!(
+                        "line {line}: etcd ignores the settings after `---`; remove either them \
+                         or that line"
+                    );
                 }
                 entries.extend(document);
             }
@@ -86,20 +96,26 @@ impl<'a> Reader<'a> {
             );
         }
         let (mut entries, anchor) = match event {
-            Event::Alias(anchor) => return self.alias(anchor),
-            Event::Scalar(text, ScalarStyle::Plain, anchor, _)
-                if ["~", "null", "Null", "NULL"].contains(&&*text) =>
-            {
-                (scalar(String::new()), anchor)
+            Event::Alias { anchor_id, .. } => return self.alias(anchor_id),
+            Event::Scalar {
+                value,
+                style: ScalarStyle::Plain { .. },
+                anchor_id,
+                ..
+            } if ["~", "null", "Null", "NULL"].contains(&&*value) => {
+                (scalar(String::new()), anchor_id)
             }
-            Event::Scalar(text, _, anchor, _) => (scalar(text.into_owned()), anchor),
-            Event::SequenceStart(anchor, _) => (self.sequence(depth)?, anchor),
-            Event::MappingStart(anchor, _) => (self.mapping(depth)?, anchor),
+            Event::Scalar {
+                value, anchor_id, ..
+            } => (scalar(value.into_owned()), anchor_id),
+            Event::SequenceStart { anchor_id, .. } => (self.sequence(depth)?, anchor_id),
+            Event::MappingStart { anchor_id, .. } => (self.mapping(depth)?, anchor_id),
             _ => return Err(self.syntax_error()),
         };
         // The parser numbers anchors from 1.
         if anchor > 0 {
             let mut copy = entries.clone();
+            copy.retain(|entry| !entry.is_replaced);
             copy.iter_mut().for_each(|entry| entry.anchors.clear());
             self.charge(size(&copy))?;
             self.anchored.insert(anchor, copy);
@@ -123,7 +139,7 @@ impl<'a> Reader<'a> {
         let mut items = Vec::new();
         loop {
             match self.next()? {
-                Event::SequenceEnd => break,
+                Event::SequenceEnd { .. } => break,
                 event => items.extend(self.node(event, depth + 1)?),
             }
         }
@@ -139,13 +155,14 @@ impl<'a> Reader<'a> {
     }
 
     fn mapping(&mut self, depth: usize) -> Result<Vec<Entry>> {
-        let mut entries = Vec::new();
-        let mut own_keys = BTreeSet::new();
+        let mut entries = Vec::<Entry>::new();
+        // The positions in `entries` of each key's latest value.
+        let mut own_keys = BTreeMap::new();
         let mut merged = Vec::new();
         loop {
             let key = match self.next()? {
-                Event::MappingEnd => break,
-                Event::Scalar(key, ..) => key.into_owned(),
+                Event::MappingEnd { .. } => break,
+                Event::Scalar { value, .. } => value.into_owned(),
                 _ => return Err(self.syntax_error()),
             };
             let event = self.next()?;
@@ -155,17 +172,22 @@ impl<'a> Reader<'a> {
                 continue;
             }
             self.charge(values.len() * (key.len() + OVERHEAD_BYTES))?;
+            let positions = entries.len()..entries.len() + values.len();
             for mut entry in values {
                 entry.path.insert(0, key.clone());
                 entries.push(entry);
             }
-            own_keys.insert(key);
+            if let Some(earlier) = own_keys.insert(key, positions) {
+                entries[earlier]
+                    .iter_mut()
+                    .for_each(|entry| entry.is_replaced = true);
+            }
         }
         // A mapping's own keys override merged ones, and an earlier merge overrides a later one.
         let mut merged_paths = BTreeSet::new();
-        for entry in merged {
+        for entry in merged.into_iter().filter(|entry| !entry.is_replaced) {
             let key = entry.path.first().ok_or_else(|| self.syntax_error())?;
-            if !own_keys.contains(key) && merged_paths.insert(entry.path.clone()) {
+            if !own_keys.contains_key(key) && merged_paths.insert(entry.path.clone()) {
                 entries.push(entry);
             }
         }
@@ -220,8 +242,29 @@ mod tests {
             flattened(text),
             "name=a peer.cert-file=p.pem peer.allowed-cn=x,y other.a=1 max-wals=5"
         );
-        for invalid in ["name = 'a'", "- a", "a: *x", "a: &x [*x]", "a: 'b", "<<: 1"] {
+        for invalid in [
+            "name = 'a'",
+            "- a",
+            "a: *x",
+            "a: &x [*x]",
+            "a: 'b",
+            "<<: 1",
+            "a: 1\n---\nb: 2",
+        ] {
             assert!(read(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn brackets_and_quotes_need_no_indentation() {
+        for (text, expected) in [
+            ("a: [\n  \"x\",\n  \"y\"\n]", "a=x,y"),
+            ("a: [\n#  x,\n#  y\n]\nb: 1", "b=1"),
+            ("a: [\nx,\n\ty,\n]", "a=x,y"),
+            ("a: 'x,\ny'", "a=x, y"),
+            ("\u{feff}---\r\na: x\r\n", "a=x"),
+        ] {
+            assert_eq!(flattened(text), expected, "{text}");
         }
     }
 
