@@ -1,16 +1,13 @@
 //! Serves the requests that other nodes forward. They take the same path as local requests, except that
 //! they are never routed again. Only a request that names its next hop is passed on (`relay`).
 
-mod older_versions;
-
-use crate::etcd::Etcd;
 use crate::forwarding;
 use crate::forwarding::{ForwardedRequest, ForwardedResponse};
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
 use crate::service::backup::pins::execute_step;
 use crate::service::compaction::compaction_steps;
 use crate::service::digest::digest;
-use crate::service::group::{GroupHandle, RequestContext, STALE_READ, Served};
+use crate::service::group::{GroupHandle, RequestContext, Served};
 use crate::service::groups::GroupRouter;
 use crate::service::messages::{ForwardedHead, ForwardedOperation};
 use crate::service::ranges::{midpoint, usage};
@@ -21,7 +18,6 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::inbox::ReadQuery;
-use raftwerk_channels::inbox::reply::TimeToLive;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{CommandResult, KeyValue, Lease, OperationResult, Range, RangeResult, Request};
 use raftwerk_net::budget::response;
@@ -33,38 +29,17 @@ use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::pin::pin;
-use std::sync::Arc;
-
-/// The components that execute forwarded requests.
-pub(crate) struct Receiver<'a> {
-    pub groups: &'a Arc<GroupRouter>,
-    pub etcd: &'a Arc<Etcd>,
-}
 
 /// Serves the forwarded requests of another node until it or this one stops.
-pub(crate) async fn serve(receiver: &Receiver<'_>, upgrade: OnUpgrade) -> Option<()> {
+pub(crate) async fn serve(groups: &GroupRouter, upgrade: OnUpgrade) -> Option<()> {
     let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
     let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
-    let groups = &**receiver.groups;
-    let mut requests = pin!(requests.peekable());
-    // A node of an older version (feature level 6) forwards watches and other streams on a separate
-    // connection, with its own protocol. Only that protocol's requests have a `step` field.
-    let has_streams = tokio::select! {
-        first = requests.as_mut().peek() => first?.step.is_some(),
-        () = groups.main.closed() => false,
-    };
     let relayer = Relayer::new(&groups.node);
-    let replies = if has_streams {
-        older_versions::replies(receiver, requests).left_stream()
-    } else {
-        requests
-            .take_until(groups.main.closed())
-            .map(|request| reply(groups, &relayer, request))
-            .buffer_unordered(FORWARDED_REQUESTS as usize)
-            .right_stream()
-    };
+    let replies = requests
+        .take_until(groups.main.closed())
+        .map(|request| reply(groups, &relayer, request))
+        .buffer_unordered(FORWARDED_REQUESTS as usize);
     // The last response has the default ID, 0. It tells the peer that the requests that are still
     // without a response were not executed.
     let replies = replies.chain(stream::iter([ForwardedResponse::default()]));
@@ -93,7 +68,6 @@ async fn reply(
             return ForwardedResponse { id, ..reply };
         }
         Ok(_) => too_large(),
-        // Older versions do not know this error kind, so nodes exchange another in its place.
         Err(error) if error.kind() == ErrorKind::StaleSettings => {
             ApiError::new(forwarding::STALE_SETTINGS_ON_WIRE, &error.problem().detail)
         }
@@ -143,11 +117,7 @@ async fn execute(
     if !request.head.is_empty() {
         let (reply, reservation) =
             response::scope(Box::pin(perform(&groups.main, &group, origin, request))).await;
-        let mut reply = ForwardedResponse {
-            // Older versions require this flag in the reply to a request with a head.
-            performed: true,
-            ..reply?
-        };
+        let mut reply = reply?;
         // If memory was reserved for a large result, hold it until the result has been sent.
         if reservation.is_counted() {
             reply.result = reservation.attach_to(reply.result);
@@ -161,7 +131,7 @@ async fn execute(
     }
     // Without a command, the request is a lease lookup.
     if request.command.is_empty() {
-        return Box::pin(time_to_live(&group, origin, request.lease, request.renew)).await;
+        return Box::pin(time_to_live(&group, origin, request.lease)).await;
     }
     // Decode the write only to validate it.
     decode_write(&request.command)?;
@@ -171,25 +141,13 @@ async fn execute(
     written(&group.propose(origin, command, TrafficClass::Small).await?)
 }
 
-/// Returns a lease's remaining TTL, and whether it has copies in other groups. If `renew` is set,
-/// the lease is renewed first. Only a node of an older version (feature level 6) asks for that,
-/// after checking permissions itself.
+/// Returns a lease's remaining TTL, and whether it has copies in other groups.
 async fn time_to_live(
     group: &GroupHandle,
     origin: RequestContext<'_>,
     lease: i64,
-    renew: bool,
 ) -> Result<ForwardedResponse, ApiError> {
-    let found = if renew {
-        let found = group.renew(origin, Some(ReadPath::Leader), lease).await?;
-        // The result is `None` if the lease does not exist.
-        found.typed::<Option<Lease>>().map(|lease| TimeToLive {
-            seconds: lease.as_ref().map(|lease| lease.seconds),
-            has_copies: lease.is_some_and(|lease| lease.copies.is_some()),
-        })
-    } else {
-        Lookup::time_to_live(lease).run_in(group, origin).await?
-    };
+    let found = Lookup::time_to_live(lease).run_in(group, origin).await?;
     Ok(ForwardedResponse {
         seconds: found.result.seconds,
         has_copies: found.result.has_copies,
@@ -199,10 +157,10 @@ async fn time_to_live(
 
 /// Parses the caller and operation of a request. Only a newer version can have sent a head that
 /// this node cannot parse, so the error says that this node is too old.
-pub(crate) fn decode_head<O: DeserializeOwned>(
+fn decode_head(
     main: &GroupHandle,
     request: &ForwardedRequest,
-) -> Result<ForwardedHead<O>, ApiError> {
+) -> Result<ForwardedHead<ForwardedOperation>, ApiError> {
     serde_json::from_slice(&request.head).map_err(|err| {
         let node = main.node.id;
         let message =
@@ -214,10 +172,7 @@ pub(crate) fn decode_head<O: DeserializeOwned>(
 /// Waits until the local users and roles are at least as new as those with which the sender
 /// identified the caller. `sender_revision` is `None` if the sender believes that authentication is
 /// disabled.
-pub(crate) async fn catch_up(
-    main: &GroupHandle,
-    sender_revision: Option<u64>,
-) -> Result<(), ApiError> {
+async fn catch_up(main: &GroupHandle, sender_revision: Option<u64>) -> Result<(), ApiError> {
     let is_behind = match sender_revision {
         Some(revision) => revision > main.node.settings().revision,
         // If this node believes that authentication is enabled, one of the two nodes is outdated.
@@ -254,26 +209,9 @@ async fn perform(
         ForwardedOperation::Range { path, range, large } => {
             read(group, origin, path, range, large).await
         }
-        ForwardedOperation::KeepAlive(id) => {
-            lease(
-                group,
-                origin,
-                Some(ReadPath::Leader),
-                ReadQuery::KeepAlive(id),
-            )
-            .await
-        }
+        ForwardedOperation::KeepAlive(id) => lease(group, origin, ReadQuery::KeepAlive(id)).await,
         ForwardedOperation::LeaseToChange(id) => {
-            lease(
-                group,
-                origin,
-                Some(ReadPath::Leader),
-                ReadQuery::LeaseToChange(id),
-            )
-            .await
-        }
-        ForwardedOperation::StaleLease(id) => {
-            lease(group, origin, STALE_READ, ReadQuery::LeaseToChange(id)).await
+            lease(group, origin, ReadQuery::LeaseToChange(id)).await
         }
         ForwardedOperation::Lease(id) => lease_with_keys(group, origin, id).await,
         ForwardedOperation::LeasesAfter(after) => {
@@ -422,12 +360,11 @@ async fn encoded(
 async fn lease(
     group: &GroupHandle,
     origin: RequestContext<'_>,
-    path: Option<ReadPath>,
     query: ReadQuery,
 ) -> Result<ForwardedResponse, ApiError> {
     json(
         group
-            .read_checked(origin, path, query)
+            .read_checked(origin, Some(ReadPath::Leader), query)
             .await?
             .typed::<Option<Lease>>(),
     )

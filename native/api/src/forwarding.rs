@@ -10,7 +10,7 @@ pub(crate) mod connection_pool;
 pub(crate) mod errors;
 
 pub(crate) use codec::{encode, messages, write};
-pub(crate) use raftwerk_channels::forwarding::{ForwardedRequest, ForwardedResponse, StreamStep};
+pub(crate) use raftwerk_channels::forwarding::{ForwardedRequest, ForwardedResponse};
 
 use bytes::Bytes;
 use connection::{PendingForward, Queued, Recipient};
@@ -41,8 +41,7 @@ use tokio::sync::{mpsc, oneshot};
 /// feature level is the newest request format that its version can read.
 const SETTINGS_CHECK_LEVEL: u8 = LEASE_LOG_VERSION;
 
-/// Nodes send this error kind to each other in place of [`ErrorKind::StaleSettings`], which older
-/// versions do not know.
+/// Nodes send this error kind to each other in place of [`ErrorKind::StaleSettings`].
 pub(crate) const STALE_SETTINGS_ON_WIRE: ErrorKind = ErrorKind::PreconditionFailed;
 
 /// A request that waits for a new connection to a distant peer may time out, although the connection

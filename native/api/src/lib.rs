@@ -330,12 +330,8 @@ impl listener::Protocols for Api {
     }
 
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
-        let receiver = forwarded::Receiver {
-            groups: &self.groups,
-            etcd: &self.etcd,
-        };
         Box::pin(async move {
-            forwarded::serve(&receiver, upgrade)
+            forwarded::serve(&self.groups, upgrade)
                 .await
                 .unwrap_or_default()
         })

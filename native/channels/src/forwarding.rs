@@ -1,7 +1,9 @@
 //! The protobuf messages in which nodes forward requests. Fields may be added, but never changed.
+//!
+//! Never reuse the tags 4 and 9 to 11 of a request, or 8, 12 and 13 of a response: 0.10.0 knows them.
 
 use bytes::Bytes;
-use prost::{Enumeration, Message};
+use prost::Message;
 
 /// A request for a Raft group. The two most frequent kinds need no `head` (a JSON operation): a
 /// write that the sender has already authorized, and a lease TTL lookup.
@@ -17,9 +19,6 @@ pub struct ForwardedRequest {
     /// The ID of the lease to look up.
     #[prost(int64, tag = "3")]
     pub lease: i64,
-    /// Whether to also reset the lease's TTL.
-    #[prost(bool, tag = "4")]
-    pub renew: bool,
     /// The client is unauthenticated. The sender may not know yet that authentication is enabled.
     #[prost(bool, tag = "5")]
     pub anonymous: bool,
@@ -31,21 +30,11 @@ pub struct ForwardedRequest {
     #[prost(bytes = "bytes", tag = "7")]
     pub head: Bytes,
     /// The encoded store request of a write that has a `head`, whose caller the leader must still
-    /// authorize. For [`StreamStep::Send`], this is the client's message instead.
+    /// authorize.
     #[prost(bytes = "bytes", tag = "8")]
     pub payload: Bytes,
-    /// Set if this request is one step of a streaming call that an older node forwards.
-    #[prost(enumeration = "StreamStep", optional, tag = "9")]
-    pub step: Option<i32>,
-    /// The ID of that streaming call, chosen by the sender. A request with a `head` opens it.
-    #[prost(uint64, tag = "10")]
-    pub stream: u64,
-    /// For [`StreamStep::Next`]: the maximum size of the reply.
-    #[prost(uint32, tag = "11")]
-    pub max_bytes: u32,
     /// The revision of the cluster settings (users and roles) with which the sender authorized the
-    /// request. The leader rejects the request unless that revision is current. Only nodes from
-    /// feature level 7 on know this field.
+    /// request. The leader rejects the request unless that revision is current.
     #[prost(uint64, optional, tag = "12")]
     pub settings: Option<u64>,
     /// The node to which the receiver passes the request on, because the sender cannot reach it.
@@ -53,26 +42,11 @@ pub struct ForwardedRequest {
     pub relay_to: Option<u64>,
 }
 
-/// How older nodes (feature level 6) forward a streaming call: as a series of requests, each with
-/// one of these steps. It is used only during rolling upgrades.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
-pub enum StreamStep {
-    /// Requests the next chunk of the length-prefixed responses.
-    Next = 1,
-    /// Delivers the payload, a client message. The reply is sent once the handler has received it.
-    Send = 2,
-    /// The client has half-closed the stream.
-    Finish = 3,
-    /// The client has disconnected. For stream 0, which never exists, this is a ping.
-    Close = 4,
-}
-
 /// The response to a forwarded request.
 #[derive(Clone, PartialEq, Message)]
 pub struct ForwardedResponse {
-    /// The ID of the request that this responds to. Two values are special:
-    /// - [`ForwardedResponse::STOPPING`] announces a shutdown.
-    /// - 0 closes the connection. Requests that have no response by then were not executed.
+    /// The ID of the request that this responds to. 0 closes the connection: requests that have no
+    /// response by then were not executed.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     /// The error in JSON, if it failed.
@@ -93,10 +67,6 @@ pub struct ForwardedResponse {
     /// The store revision when the request was executed.
     #[prost(uint64, tag = "7")]
     pub revision: u64,
-    /// Confirms that the operation in the request's `head` was executed. It is set for older nodes
-    /// (feature level 6), which require it.
-    #[prost(bool, tag = "8")]
-    pub performed: bool,
     /// An upper bound on the age of a stale read.
     #[prost(uint64, optional, tag = "9")]
     pub age_ms: Option<u64>,
@@ -106,15 +76,4 @@ pub struct ForwardedResponse {
     /// For a lease lookup: key migrations have copied the lease to other Raft groups.
     #[prost(bool, tag = "11")]
     pub has_copies: bool,
-    /// For a forwarded streaming call: more chunks follow.
-    #[prost(bool, tag = "12")]
-    pub more: bool,
-    /// The gRPC status code that ended the stream. `problem` then holds the status message.
-    #[prost(uint32, optional, tag = "13")]
-    pub grpc_code: Option<u32>,
-}
-
-impl ForwardedResponse {
-    /// The ID by which a node announces that it is draining its streams and accepts no new ones.
-    pub const STOPPING: u64 = u64::MAX;
 }

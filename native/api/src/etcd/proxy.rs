@@ -1,9 +1,9 @@
 //! Proxies an etcd call, message by message, to a node that hosts a replica of its range. A call is never
 //! repeated. Writes take this path too, so that a client's serializable reads include them.
 
+use super::EtcdCall;
 use super::errors::{TIMED_OUT, TOO_LARGE};
-use super::methods::{self, interruptible, until};
-use super::{Etcd, EtcdCall};
+use super::methods::{interruptible, until};
 use crate::auth::login::Authenticator;
 use crate::service::{Context, Operation, Requester};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
@@ -11,13 +11,12 @@ use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
 use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::client::channel::{self, CallError};
-use raftwerk_net::grpc::{CallHeaders, Messages, Outgoing, Responses, Status, deadline};
+use raftwerk_net::grpc::{Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::future::pending;
-use std::sync::Arc;
 
 /// The methods that may write. A slow client gets more time to read their responses, because a lost
 /// response would hide that the write was executed.
@@ -60,20 +59,6 @@ pub(super) async fn forward(
     } else {
         interruptible(call, responses)
     })
-}
-
-/// Serves a call whose caller a node of an older version (feature level 6) has already identified.
-pub(crate) fn call_as(
-    etcd: Arc<Etcd>,
-    caller: Caller,
-    head: CallHeaders,
-    requests: Messages,
-) -> Responses {
-    let call = EtcdCall {
-        caller,
-        ..EtcdCall::new(etcd, head, None)
-    };
-    methods::run(call, requests)
 }
 
 /// The headers of the proxied call.

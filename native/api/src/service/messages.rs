@@ -24,7 +24,7 @@ pub struct ForwardedHead<O> {
     /// Whether the client selected the group itself, as opposed to being routed by key.
     pub names_range: bool,
     /// Set if the request changes a lease that has copies in several groups. The leader uses it to
-    /// detect a concurrent change by another user. Nodes before 0.5.0 neither send nor check it.
+    /// detect a concurrent change by another user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<LeaseTicket>,
     pub operation: O,
@@ -53,8 +53,6 @@ pub enum ForwardedOperation {
     KeepAlive(i64),
     /// Looks up a lease before it is revoked or gets a key, without renewing it.
     LeaseToChange(i64),
-    /// `LeaseToChange` as a stale read. Only nodes before 0.5.0 send it.
-    StaleLease(i64),
     /// Lists a page of leases, starting after this ID.
     LeasesAfter(Option<i64>),
     /// Lists keys for the web console.
@@ -102,7 +100,6 @@ impl ForwardedOperation {
             | Range { large: false, .. }
             | KeepAlive(_)
             | LeaseToChange(_)
-            | StaleLease(_)
             | FindLeader
             | Change(_)
             | Transfer(_) => TrafficClass::Small,

@@ -56,16 +56,6 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
     if required_access == RequiredAccess::Public {
         return Ok(call);
     }
-    // The caller is already set if an older node has identified it and forwarded the call. This
-    // node has since caught up with that node's users and roles, so only the role is left to check.
-    if !call.caller.is_anonymous() {
-        if required_access == RequiredAccess::Root {
-            call.group
-                .node
-                .authorize(&call.caller, |permissions| permissions.root())?;
-        }
-        return Ok(call);
-    }
     // This linearizable read of `main` brings the users and roles up to date.
     call.group
         .barrier(call.origin())
