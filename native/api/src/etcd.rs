@@ -17,7 +17,7 @@ mod maintenance;
 mod methods;
 pub(super) mod probes;
 mod profile;
-pub(super) mod proxy;
+mod proxy;
 
 mod range;
 mod range_stream;

@@ -160,7 +160,7 @@ async fn time_to_live(
 fn decode_head(
     main: &GroupHandle,
     request: &ForwardedRequest,
-) -> Result<ForwardedHead<ForwardedOperation>, ApiError> {
+) -> Result<ForwardedHead, ApiError> {
     serde_json::from_slice(&request.head).map_err(|err| {
         let node = main.node.id;
         let message =

@@ -11,7 +11,6 @@ use raftwerk_node::access::{KnownSettings, enabling_revision};
 use raftwerk_node::comparison::Divergence;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ids::{GroupId, ReplicaId};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use tokio::sync::watch;
@@ -35,9 +34,7 @@ pub struct LocalSettings {
     confirmations_due: AtomicU64,
     /// See [`LocalSettings::auth_epoch`].
     auth_epoch: AtomicU64,
-    /// See [`LocalSettings::divergences`].
-    divergences: watch::Sender<BTreeMap<GroupId, Divergence>>,
-    /// Whether `divergences` has an entry, readable without a lock.
+    /// Whether [`Settings::diverged`] has an entry, readable without a lock.
     has_divergences: AtomicBool,
 }
 
@@ -166,19 +163,12 @@ impl LocalSettings {
         }
     }
 
-    /// The last [`Settings::diverged`] record of each group. A node of an older version erases the
-    /// records when it writes the settings, which must not put a wrong replica back into service.
-    #[must_use]
-    pub fn divergences(&self) -> BTreeMap<GroupId, Divergence> {
-        self.divergences.borrow().clone()
-    }
-
     /// Whether this replica is known to differ from the majority of its group.
     #[must_use]
     pub fn is_diverged(&self, group: GroupId, replica: ReplicaId) -> bool {
         let is_listed = |record: &Divergence| record.replicas.contains(&replica);
         self.has_divergences.load(SeqCst)
-            && self.divergences.borrow().get(&group).is_some_and(is_listed)
+            && self.applied.borrow().diverged.get(&group).is_some_and(is_listed)
     }
 
     /// Makes newly applied settings visible to all tasks. Call this before serving any read from
@@ -196,11 +186,8 @@ impl LocalSettings {
                 self.enabled_at.store(clock::now().0, SeqCst);
             }
         }
-        if !settings.diverged.is_empty() {
-            self.divergences
-                .send_modify(|known| known.extend(settings.diverged.clone()));
-            self.has_divergences.store(true, SeqCst);
-        }
+        self.has_divergences
+            .store(!settings.diverged.is_empty(), SeqCst);
         self.applied.send_replace(Arc::clone(settings));
         self.revision.store(settings.revision, SeqCst);
     }
@@ -209,17 +196,17 @@ impl LocalSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
 
     #[test]
-    fn erased_divergence_persists_until_cleared() {
+    fn replica_is_diverged_while_the_settings_list_it() {
         let local = LocalSettings::default();
         let mut wrong = Divergence::default();
         wrong.replicas.insert(ReplicaId(3));
         for (revision, record, expected) in [
             (1, Some(wrong), true),
-            (2, None, true),
-            (3, Some(Divergence::default()), false),
-            (4, None, false),
+            (2, Some(Divergence::default()), false),
+            (3, None, false),
         ] {
             local.publish(&Arc::new(Settings {
                 revision,

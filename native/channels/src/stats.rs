@@ -161,16 +161,12 @@ impl History {
     }
 }
 
-/// Groups samples by second, with at most one per node. A sample can arrive twice, because older
-/// nodes (feature level 6) report their peers' samples along with their own.
+/// Groups samples by second.
 #[must_use]
 pub fn by_second(samples: Vec<Sample>) -> BTreeMap<u64, Vec<Sample>> {
     let mut all: BTreeMap<u64, Vec<Sample>> = BTreeMap::new();
     for sample in samples {
-        let second = all.entry(sample.at).or_default();
-        if second.iter().all(|other| other.node != sample.node) {
-            second.push(sample);
-        }
+        all.entry(sample.at).or_default().push(sample);
     }
     all
 }
@@ -297,8 +293,7 @@ mod tests {
             writes: 9_000,
         }
         .sample(at);
-        // The leader's sample arrives twice.
-        let all = by_second(vec![leader.clone(), follower, leader, catching_up]);
+        let all = by_second(vec![leader, follower, catching_up]);
         let expected = MetricsSample {
             at,
             requests: 40,

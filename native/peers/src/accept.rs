@@ -121,9 +121,6 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
         None => return,
     };
     let node = peer_hello.node;
-    if theirs.is_none() {
-        introduction::handle(peers, &introduction::of_older_version(&peer_hello, headers));
-    }
     let (closer, closed) = oneshot::channel();
     let registration = Registration {
         peers,

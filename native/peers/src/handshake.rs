@@ -20,7 +20,7 @@ use tokio::task::spawn_blocking;
 /// The WebSocket close code for a rejected peer.
 pub const CLOSE_REJECTED: u16 = 4_001;
 
-/// The close code of each kind of rejection. Releases up to 0.6.0 know only the first two.
+/// The close code of each kind of rejection.
 const REJECTION_CODES: [(Rejection, u16); 4] = [
     (Rejection::Other, CLOSE_REJECTED),
     (Rejection::DataLost, 4_002),

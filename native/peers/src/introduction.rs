@@ -1,7 +1,7 @@
 //! Sends and receives [`Introduction`]s, and probes the addresses of former members.
 //!
-//! An introduction is a header of the connection request or its response, so older versions ignore
-//! it. A probe is such a request without a handshake.
+//! An introduction is a header of the connection request or its response. A probe is such a request
+//! without a handshake.
 
 use crate::level::LEVEL_HEADER;
 use crate::limits::{OTHER_SERVICE_PAUSE, PEER_CONNECT, PROBE_HOLD};
@@ -13,7 +13,6 @@ use raftwerk_channels::node::NodeInput;
 use raftwerk_net::client::ClientError;
 use raftwerk_net::client::connect::ConnectTimeouts;
 use raftwerk_node::admission::{Dialer, Introduction, Meeting, PROBE_INTERVAL, Side};
-use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
@@ -23,13 +22,10 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_util::io::InspectReader;
 
 /// The introduction, as JSON.
-const HEADER: &str = "raftwerk-introduction";
+pub(crate) const HEADER: &str = "raftwerk-introduction";
 
-/// [`Introduction::leads`], in the form that all versions understand.
+/// [`Introduction::leads`], for the peer that closes a connection with a rejection.
 pub(crate) const LEADER_HEADER: &str = "raftwerk-leads";
-
-/// How release 0.6.0 claims the address of a member.
-const KNOWN_MEMBER_HEADER: &str = "raftwerk-known-member";
 
 /// The length of a response up to the first digit of its status.
 const STATUS_PREFIX_BYTES: usize = "HTTP/1.1 5".len();
@@ -48,29 +44,12 @@ pub fn read(headers: &HeaderMap) -> Option<Introduction> {
     serde_json::from_slice(headers.get(HEADER)?.as_bytes()).ok()
 }
 
-/// What a release up to 0.6.0 says instead of an introduction.
-pub(crate) fn of_older_version(hello: &PeerHello, headers: &HeaderMap) -> Introduction {
-    let has_claim = headers.contains_key(KNOWN_MEMBER_HEADER);
-    Introduction {
-        cluster: hello.cluster.to_string(),
-        node: hello.node,
-        url: hello.url.clone(),
-        leads: headers.contains_key(LEADER_HEADER),
-        knew_member: has_claim,
-        is_bootstrapped: has_claim,
-        ..Introduction::default()
-    }
-}
-
 fn write(introduction: &Introduction, headers: &mut HeaderMap) {
     if let Ok(json) = HeaderValue::try_from(serde_json::json!(introduction).to_string()) {
         headers.insert(HEADER, json);
     }
     if introduction.leads {
         headers.insert(LEADER_HEADER, HeaderValue::from(1));
-    }
-    if introduction.claims_from_older_versions() {
-        headers.insert(KNOWN_MEMBER_HEADER, HeaderValue::from(1));
     }
 }
 

@@ -48,7 +48,7 @@ pub(crate) const SNAPSHOT_MAX_CHUNKS_IN_FLIGHT: usize = 48;
 
 const _: () = assert!(SNAPSHOT_MAX_CHUNKS_IN_FLIGHT < SNAPSHOT_CHUNKS_WAITING);
 
-/// The maximum once a peer has dropped chunks. Releases up to 0.5.0 queue only eight.
+/// The maximum once a peer has dropped chunks.
 pub(crate) const SNAPSHOT_CHUNKS_IN_FLIGHT_AFTER_LOSS: usize = 6;
 
 /// The minimum retransmission timeout for a chunk.
@@ -56,9 +56,6 @@ pub(crate) const SNAPSHOT_MIN_ACK_TIMEOUT: Duration = Duration::from_millis(500)
 
 /// A transfer fails if it makes no progress for this long.
 pub(crate) const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// The last chunk may take longer, by the time to decode the snapshot at this many bytes per second.
-pub(crate) const SNAPSHOT_MIN_DECODE_RATE: u64 = 16 << 20;
 
 /// A transfer fails if the peer discards its data more often than this.
 pub(crate) const SNAPSHOT_MAX_RESTARTS: u32 = 3;

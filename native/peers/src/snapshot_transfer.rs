@@ -12,7 +12,7 @@ mod window;
 
 use crate::Links;
 use crate::groups::Groups;
-use crate::limits::{SNAPSHOT_MAX_CHUNKS_IN_FLIGHT, SNAPSHOT_MAX_RESTARTS};
+use crate::limits::{SNAPSHOT_STALL_TIMEOUT, SNAPSHOT_MAX_CHUNKS_IN_FLIGHT, SNAPSHOT_MAX_RESTARTS};
 use crate::tasks::Tasks;
 use parking_lot::Mutex;
 use raftwerk_channels::inbox::PriorityEvent;
@@ -284,7 +284,7 @@ impl SnapshotTransfers {
         let mut window = Window::new();
         let mut restarts = 0;
         let mut last_progress = Instant::now();
-        while last_progress.elapsed() <= window.stall_timeout(total) {
+        while last_progress.elapsed() <= SNAPSHOT_STALL_TIMEOUT {
             while let Some((offset, length)) = window.next_chunk(total) {
                 let read_started = Instant::now();
                 let chunk = SnapshotFile::read_chunk(&source, &transfer, offset, length).await?;

@@ -62,19 +62,6 @@ impl Access {
         lifetime.contains(&since).then_some((name, user))
     }
 
-    /// The same caller, updated to the revision of its user's current password. Older nodes reject
-    /// a caller that was authenticated with an earlier password.
-    #[must_use]
-    pub fn refreshed(&self, caller: &Caller) -> Caller {
-        match caller {
-            Caller::User(name, since) => {
-                let user = self.user_of(name, *since);
-                Caller::User(name.clone(), user.map_or(*since, |(_, user)| user.since))
-            }
-            _ => caller.clone(),
-        }
-    }
-
     /// Whether a caller was authenticated since its password last changed.
     #[must_use]
     pub fn has_current_password(&self, caller: &Caller) -> bool {
@@ -362,15 +349,13 @@ mod tests {
         }
         for caller in &callers {
             assert!(access.permissions(caller).is_ok());
-            assert_eq!(access.refreshed(caller), callers[2]);
             assert_eq!(access.has_current_password(caller), *caller == callers[2]);
         }
         // A new user with the same name must not revive the old callers.
         for change in [Change::DeleteUser("ada".into()), add, rotate] {
             access.change(change).unwrap();
             for caller in &callers {
-                let refreshed = access.refreshed(caller);
-                assert_eq!(access.permissions(&refreshed), Err(AccessError::BadToken));
+                assert_eq!(access.permissions(caller), Err(AccessError::BadToken));
             }
         }
     }

@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 const MAX_LISTED_PEERS: usize = 8;
 
 /// Sent with each connection request, and with the response to another cluster.
-/// Releases up to 0.6.0 ignore it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Introduction {
@@ -153,12 +152,6 @@ impl Introduction {
             && removed.any(|member| is_same_address(&member.url, &ours.url))
     }
 
-    /// Whether to claim the address from a release up to 0.6.0 too. Such a node does not compare
-    /// ages, and its cluster is presumably older than a dated one.
-    #[must_use]
-    pub fn claims_from_older_versions(&self) -> bool {
-        self.knew_member && self.is_bootstrapped && creation_time(&self.cluster).is_none()
-    }
 }
 
 /// The state from which a node introduces itself.

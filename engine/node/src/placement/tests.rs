@@ -210,20 +210,6 @@ fn full_disk_transfers_are_rate_limited() {
     assert!(harness.map.label(NodeId(1)).full);
 }
 
-/// When an older release writes the range map, it drops the `preemptible` flag from this node's
-/// label and keeps the generation. The node must set the flag again.
-#[test]
-fn preemptible_label_is_restored_after_an_older_node_drops_it() {
-    let mut harness = Harness::new(Vec::new());
-    harness.placement.options.preemptible = true;
-    for generation in [1, 2] {
-        (0..3).for_each(|_| harness.round());
-        assert!(harness.map.label(NodeId(1)).preemptible);
-        assert_eq!(harness.map.generation, generation);
-        harness.map.labels[0].preemptible = false;
-    }
-}
-
 /// A newer map arrives after the job has read the members, so it must read them again before
 /// deciding.
 #[test]

@@ -23,16 +23,9 @@ impl Placement {
         &self.view
     }
 
-    /// Sets the map that the local replica of `main` has applied. Older generations are ignored.
+    /// Sets the map that the local replica of `main` has applied. Only a newer generation counts.
     pub fn set_map(&mut self, map: &RangeMap) {
-        let current = &self.view.map;
-        // A map can change without a new generation: when an older release writes the settings, it
-        // drops the fields of node labels that it does not know. Accept such a map, so that this
-        // node notices the loss and restores its label.
-        let is_unchanged = map.generation == current.generation
-            && map.labels == current.labels
-            && map.self_healing == current.self_healing;
-        if map.generation < current.generation || is_unchanged {
+        if map.generation <= self.view.map.generation {
             return;
         }
         if !self.is_active() {

@@ -244,9 +244,7 @@ impl Authenticator {
     pub(crate) fn proxy_token(access: &Access, caller: &Caller) -> Result<String, AccessError> {
         token(
             access,
-            // A token names the revision of its user's password. Use the current one, because older
-            // nodes reject a token that names an earlier password.
-            &access.refreshed(caller),
+            caller,
             node_token_expiry(),
             Purpose::Proxy,
         )

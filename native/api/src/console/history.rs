@@ -26,7 +26,6 @@ use raftwerk_wire::observe::SupervisorEvent;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::recording::{ClusterRecording, RecordingItem, VERSION, Window};
 use std::sync::Arc;
-use std::time::Instant;
 
 /// `GET /v1/past?own=&max_age_ms=&min_age_ms=`.
 pub(crate) async fn history_handler(
@@ -103,42 +102,14 @@ async fn collect_recordings(
     window: Option<Window>,
 ) -> Vec<ClusterRecording> {
     // `own` makes a node return only its own history, instead of asking its peers in turn.
-    const FULL_HISTORY: &str = "/v1/past?own";
-    let decode = |body: &[u8]| serde_json::from_slice::<ClusterRecording>(body).ok();
-    let started = Instant::now();
-    let mut recordings = Vec::new();
-    let mut nodes_to_ask = nodes.to_vec();
+    let mut target = "/v1/past?own".to_string();
     if let Some(Window { max_age, min_age }) = window {
         let max = max_age / 1_000;
         let min = min_age / 1_000;
-        let target = format!("{FULL_HISTORY}&max_age_ms={max}&min_age_ms={min}");
-        recordings = collect(main, credentials, nodes, &target, HISTORY_TIMEOUT, decode).await;
-        // Releases up to 0.4.0 reject these parameters, so ask the nodes that failed again, for
-        // their full history. `recordings` has one entry per node, in order.
-        let mut responses = recordings.iter();
-        nodes_to_ask.retain(|_| responses.next().is_some_and(Option::is_none));
+        target += &format!("&max_age_ms={max}&min_age_ms={min}");
     }
-    // Each node reports an item's age as of its own response. The second round of requests starts
-    // `delay` microseconds after the first, so the same moment appears that much older in its
-    // responses. The loop below subtracts `delay` to line the two rounds up.
-    let delay = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-    let mut full_recordings = collect(
-        main,
-        credentials,
-        &nodes_to_ask,
-        FULL_HISTORY,
-        HISTORY_TIMEOUT,
-        decode,
-    )
-    .await;
-    for item in full_recordings
-        .iter_mut()
-        .flatten()
-        .flat_map(|recording| &mut recording.items)
-    {
-        item.age = item.age.saturating_sub(delay);
-    }
-    recordings.extend(full_recordings);
+    let decode = |body: &[u8]| serde_json::from_slice::<ClusterRecording>(body).ok();
+    let recordings = collect(main, credentials, nodes, &target, HISTORY_TIMEOUT, decode).await;
     recordings.into_iter().flatten().collect()
 }
 

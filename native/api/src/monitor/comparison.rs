@@ -97,9 +97,9 @@ async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
     let node = &*groups.node;
     loop {
         sleep(STEP_DOWN_INTERVAL).await;
-        let divergences = node.local_settings.divergences();
+        let settings = node.settings();
         for group in local_groups(groups) {
-            let Some(diverged_ids) = divergences
+            let Some(diverged_ids) = settings.diverged
                 .get(&group.number())
                 .map(|record| &record.replicas)
             else {
@@ -172,29 +172,22 @@ impl Round<'_> {
         // The group's stored divergence record.
         let recorded =
             |settings: &Settings| settings.diverged.get(&number).cloned().unwrap_or_default();
-        // This differs from the stored record if an older node has erased that.
-        let known = || {
-            node.local_settings
-                .divergences()
-                .remove(&number)
-                .unwrap_or_default()
-        };
-        let updated = || {
-            let mut divergence = known();
+        let updated = |settings: &Settings| {
+            let mut divergence = recorded(settings);
             divergence.update(&members, &digests);
             divergence
         };
         let record = |settings: &mut Settings| {
-            let divergence = updated();
+            let divergence = updated(settings);
             settings.diverged.insert(number, divergence);
             let exists = |group: GroupId| group == MAIN || settings.ranges.group(group).is_some();
             settings.diverged.retain(|group, _| exists(*group));
             Ok(())
         };
         let settings = node.settings();
-        let divergence = updated();
+        let divergence = updated(&settings);
         let mut unrecorded = Vec::new();
-        let has_changed = divergence != recorded(&settings) || divergence != known();
+        let has_changed = divergence != recorded(&settings);
         if has_changed && self.main.change_settings(record).await.is_err() {
             unrecorded = describe(node, number, &divergence);
         }

@@ -53,14 +53,14 @@ fn host_of(map: &RangeMap, group: GroupId, replica: ReplicaId) -> Option<NodeId>
 
 /// The known divergences, each attributed to the node that hosts the replica.
 pub fn problems(node: &LocalNode) -> Vec<HealthProblem> {
-    let all = node.local_settings.divergences().into_iter();
+    let all = node.settings().diverged.clone().into_iter();
     all.flat_map(|(group, divergence)| describe(node, group, &divergence))
         .collect()
 }
 
 /// A problem of this node, if one of its replicas is known to hold wrong data.
 pub fn local_problem(node: &LocalNode) -> Option<HealthProblem> {
-    let all = node.local_settings.divergences().into_iter();
+    let all = node.settings().diverged.clone().into_iter();
     let mut decided = all.flat_map(|(group, mut divergence)| {
         // Ignore the replicas that differ without a majority to compare with. They may be intact.
         divergence.undecided.clear();

@@ -16,7 +16,7 @@ use std::borrow::Cow;
 
 /// An operation, and what the other node needs in order to check it.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct ForwardedHead<O> {
+pub struct ForwardedHead {
     /// The client, as identified by the sending node.
     pub caller: Caller,
     /// The sender's settings revision, if authentication is enabled there.
@@ -27,7 +27,7 @@ pub struct ForwardedHead<O> {
     /// detect a concurrent change by another user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<LeaseTicket>,
-    pub operation: O,
+    pub operation: ForwardedOperation,
 }
 
 /// What the receiver executes. `Write`, `Range` and `Lease` return an encoded store result.
@@ -78,7 +78,7 @@ pub enum ForwardedOperation {
     FindLeader,
 }
 
-impl EncodeHead for ForwardedHead<ForwardedOperation> {
+impl EncodeHead for ForwardedHead {
     fn encode(&self, is_large: bool) -> Bytes {
         let mut head = Cow::Borrowed(self);
         if is_large && let ForwardedOperation::Range { large, .. } = &mut head.to_mut().operation {

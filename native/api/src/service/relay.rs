@@ -9,7 +9,7 @@
 //! Node 3 cannot tell a broken link from a range without a leader, so it asks the other replicas.
 //! Once node 1 has confirmed a leader, node 3 bypasses its own replica, proxies streams to node 1,
 //! and has node 1 pass all other requests on. A request is relayed at most once, and only node 3
-//! retries it. A node before 0.6.0 rejects the question, so it is never chosen.
+//! retries it.
 
 use super::group::{GroupHandle, RequestContext, Served};
 use super::messages::ForwardedOperation;

@@ -10,8 +10,7 @@
 
 use crate::limits::{
     SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_IN_FLIGHT_AFTER_LOSS, SNAPSHOT_MAX_CHUNKS_IN_FLIGHT,
-    SNAPSHOT_MIN_ACK_TIMEOUT, SNAPSHOT_MIN_CHUNK_BYTES, SNAPSHOT_MIN_DECODE_RATE,
-    SNAPSHOT_STALL_TIMEOUT,
+    SNAPSHOT_MIN_ACK_TIMEOUT, SNAPSHOT_MIN_CHUNK_BYTES,
 };
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -234,17 +233,6 @@ impl Window {
         self.in_flight.clear();
     }
 
-    /// How long the transfer may go without progress. Releases up to 0.6.0 acknowledge the last
-    /// chunk only when they have decoded all `total` bytes.
-    pub fn stall_timeout(&self, total: u64) -> Duration {
-        match self.acked {
-            Some(acked) if total - acked <= SNAPSHOT_CHUNK_BYTES as u64 => {
-                SNAPSHOT_STALL_TIMEOUT + Duration::from_secs(total / SNAPSHOT_MIN_DECODE_RATE)
-            }
-            _ => SNAPSHOT_STALL_TIMEOUT,
-        }
-    }
-
     /// How long to wait for an acknowledgment.
     pub fn ack_timeout(&self) -> Duration {
         let minimum = SNAPSHOT_MIN_ACK_TIMEOUT * (1 << self.backoff);
@@ -412,21 +400,6 @@ mod tests {
             window.on_ack(end, u64::MAX, now + round_trip);
         }
         assert_eq!(timeouts, 2);
-    }
-
-    #[test]
-    fn only_the_last_chunk_waits_for_decoding() {
-        let mut window = Window::new();
-        let total = 100 * SNAPSHOT_MIN_DECODE_RATE;
-        let last_chunk = total - SNAPSHOT_CHUNK_BYTES as u64;
-        assert_eq!(window.stall_timeout(total), SNAPSHOT_STALL_TIMEOUT);
-        window.on_ack(last_chunk - 1, total, Instant::now());
-        assert_eq!(window.stall_timeout(total), SNAPSHOT_STALL_TIMEOUT);
-        window.on_ack(last_chunk, total, Instant::now());
-        assert_eq!(
-            window.stall_timeout(total),
-            SNAPSHOT_STALL_TIMEOUT + Duration::from_secs(100)
-        );
     }
 
     #[test]

@@ -15,7 +15,6 @@ use raftwerk_node::admission::joining::{Assignment, Discovery, JoinDecision, sta
 use raftwerk_peers::seeds::Seed;
 use raftwerk_wire::client::{Problem, Status};
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::problem::ErrorKind;
 use std::net::TcpListener;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -140,8 +139,6 @@ type RoundOutcome = Result<Assignment, Waiting>;
 enum ReserveError {
     #[error(transparent)]
     Request(#[from] raftwerk_peers::seeds::SeedError),
-    #[error("its version cannot assign node IDs: upgrade it, or use --id and --cluster")]
-    Unsupported,
     #[error("{0}")]
     Rejected(String),
     #[error("it returned {0} without an id")]
@@ -251,9 +248,6 @@ impl Driver<'_> {
             .request(&self.client, Method::POST, "/v1/cluster/ids", &[])
             .await?;
         match serde_json::from_slice::<Problem>(&response.body) {
-            Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => {
-                Err(ReserveError::Unsupported)
-            }
             Ok(problem) => Err(ReserveError::Rejected(problem.detail)),
             // The body is not an error report, so it should be the ID.
             Err(_) => serde_json::from_slice(&response.body)

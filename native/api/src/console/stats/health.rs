@@ -72,7 +72,7 @@ pub fn assess_nodes(
     }
     // Add the problems that the nodes report themselves. Skip their reports of broken links and of
     // a missing leader, because the cluster-wide checks above cover both.
-    let reported = responding.iter().flat_map(|stats| reported_problems(stats));
+    let reported = responding.iter().flat_map(|stats| stats.node.problems.clone());
     problems.extend(
         reported.filter(|problem| ![PEER_UNREACHABLE, "no_leader"].contains(&&*problem.kind)),
     );
@@ -153,15 +153,6 @@ fn disk_warnings(stats: &NodeStats) -> Vec<HealthProblem> {
         );
     }
     warnings
-}
-
-fn reported_problems(stats: &NodeStats) -> Vec<HealthProblem> {
-    let node = &stats.node;
-    if node.problems.is_empty() && !node.problem_summary.is_empty() {
-        // Older releases report one problem, without a severity.
-        return vec![Degraded.problem("node_trouble", &node.problem_summary, &node.remedy)];
-    }
-    node.problems.clone()
 }
 
 #[cfg(test)]

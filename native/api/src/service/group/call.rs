@@ -153,13 +153,8 @@ impl GroupHandle {
         let traffic_class = operation.traffic_class();
         let settings = &self.node.local_settings;
         let auth_settings = settings.may_require_auth().then(|| settings.get());
-        // Older nodes reject a caller whose password has changed since it was authenticated. So
-        // send the caller with the revision of its current password.
-        let refreshed = auth_settings
-            .as_ref()
-            .map(|settings| settings.access.refreshed(origin.caller));
         let head = ForwardedHead {
-            caller: refreshed.unwrap_or_else(|| origin.caller.clone()),
+            caller: origin.caller.clone(),
             // The receiver first catches up with the users and roles of this revision.
             settings: auth_settings.map(|settings| settings.revision),
             names_range: origin.has_explicit_range,
