@@ -7,8 +7,8 @@
 //!
 //! **To change the format**, a limit or the effect of an entry, add a version, and use it only for
 //! requests that older versions cannot express. Old entries must keep their exact meaning, because
-//! logs are replayed. A node halts at an unknown version, so a leader proposes it only once all
-//! members support it: add a feature level in `native/peers/src/level.rs`.
+//! logs are replayed. A node halts at an unknown version, and versions are not negotiated. So one
+//! release learns to read the new version, and only the next one writes it.
 //!
 //! The checksum is end-to-end: the node that accepts a request computes it, and every replica
 //! verifies it before execution. It therefore also detects bit flips in memory, which the checksums
@@ -237,22 +237,10 @@ impl Request {
         command_tag(entry) == Some(SHARED_LEASES)
     }
 
-    /// Whether an entry is a step of a key migration. Only the header is read.
-    #[must_use]
-    pub fn is_migration(entry: &[u8]) -> bool {
-        command_tag(entry) == Some(MIGRATION)
-    }
-
     /// Whether an entry may replace the settings. Only the header is read.
     #[must_use]
     pub fn sets_settings(entry: &[u8]) -> bool {
         command_tag(entry) == Some(SET_SETTINGS)
-    }
-
-    /// Whether an entry is a compaction. Only the header is read.
-    #[must_use]
-    pub fn is_compaction(entry: &[u8]) -> bool {
-        command_tag(entry) == Some(COMPACT)
     }
 
     /// Reads a request without its checksum.

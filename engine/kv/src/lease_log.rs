@@ -145,11 +145,6 @@ impl LeaseLog {
         self.records.iter()
     }
 
-    /// Whether the log has a record of a lease.
-    pub fn contains(&self, lease: SharedLease) -> bool {
-        self.by_lease.get(&lease).is_some()
-    }
-
     /// Whether the log records the expiry or revocation of a lease.
     pub fn has_ended(&self, lease: SharedLease) -> bool {
         self.by_lease.get(&lease).is_some_and(|row| row.0.has_ended)

@@ -1,9 +1,8 @@
 //! The canonical encoding of a store, which is the content of a snapshot. Thesis sections 5.1 and
 //! 6.3.
 //!
-//! **To change the format**: older members load the snapshots of newer ones, so a new version may
-//! be written only when all members can read it. That is so once the store has applied a request of
-//! format 4, which is proposed only when all members understand it. Until then, version 1 is written.
+//! **To change the format**: members load each other's snapshots, so tie a new version to a new
+//! request format (see `entry`). Version 1 is written until the store has applied a request of format 4.
 //! Versions 3 to 6 follow the first requests of formats 5 to 8 in the same way.
 //!
 //! | version | after applied, time, revision and digest                | file       |

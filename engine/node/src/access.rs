@@ -11,7 +11,7 @@ mod reads;
 mod tickets;
 
 pub(crate) use freshness::PendingChanges;
-pub use freshness::{LEASE_GUARD_LEVEL, LeaseGuard, leases_of};
+pub use freshness::{LeaseGuard, leases_of};
 pub use permissions::{Caller, Permission, Permissions};
 pub use reads::{KnownSettings, ServedRead, enabling_revision, permissions_changed};
 pub use tickets::{LeaseTicket, TicketStep};
@@ -82,7 +82,7 @@ pub enum Password {
         hash: Secret,
     },
     /// A bcrypt hash in text form, as in etcd: the default for a new password, and the format in an
-    /// etcd backup. It needs feature level 6.
+    /// etcd backup.
     Bcrypt(String),
 }
 

@@ -85,12 +85,11 @@
 //! | `seniority`  | whether `--bootstrap` has created a cluster by accident                  |
 //! | `locations`, `copies` | whether a directory has moved or was copied                     |
 //! | `monitor`    | whether a running node was removed, or cannot find its cluster           |
-//! | `levels`     | what may be proposed while the members run different versions            |
 //! | `peer_set`   | which peers a node connects to, and when a removed node disconnects      |
 //!
 //! `participation` and `peer_set` are parts of the [`Node`](crate::Node). `joining` and
-//! `bootstrap` run before the node exists, because they find its ID. The driver stores the feature
-//! levels and used IDs, and the node queries them. It runs the others beside the node.
+//! `bootstrap` run before the node exists, because they find its ID. The driver stores the used
+//! IDs, and the node queries them. It runs the others beside the node.
 
 mod addition;
 mod address;
@@ -100,7 +99,6 @@ mod exclusion;
 mod handshake;
 mod introduction;
 pub mod joining;
-mod levels;
 mod locations;
 mod monitor;
 mod participation;
@@ -120,7 +118,6 @@ pub use copies::{DuplicateCheck, MoveCheck, MoveVerdict};
 pub use exclusion::{Exclusion, REMOVED};
 pub use handshake::{HandshakeError, OtherProcess, Rejection, check_handshake, check_process};
 pub use introduction::{Dialer, Introduction};
-pub use levels::{FIRST_LEVEL, Levels, MIN_PEER_LEVEL, level_of};
 pub use locations::{
     FormerMember, Location, Locations, MAX_LOCATIONS, PROBE_INTERVAL, Predecessor,
 };

@@ -20,9 +20,6 @@ use raftwerk_wire::ids::ReplicaId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The feature level from which a node computes digests for its leader.
-pub const COMPARISON_LEVEL: u8 = 8;
-
 /// A pending request for a replica's store at a log index. `R` delivers the reply.
 #[derive(Debug)]
 pub struct Capture<R> {

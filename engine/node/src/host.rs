@@ -4,7 +4,7 @@ use crate::retention::{CompactionCause, Retention};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 
 use crate::watches::OpenWatches;
-use raftwerk_core::{Members, Payload, Raft, Ticket};
+use raftwerk_core::{Payload, Raft, Ticket};
 use raftwerk_kv::{CommandResult, DecodedEntry, Store};
 use std::ops::DerefMut;
 use std::sync::Arc;
@@ -34,6 +34,8 @@ pub struct ReplicaOptions {
     pub repeat_expired_reads: bool,
     /// The driver forwards writes to the leader, so only the leader's disk needs space.
     pub forwarding: bool,
+    /// The leader raises an older store to the current request format, with its next write.
+    pub raises_format: bool,
     /// The history retention policy. `None` disables automatic compaction.
     pub retention: Option<Retention>,
 }
@@ -47,6 +49,7 @@ impl ReplicaOptions {
             stagger_snapshots: true,
             repeat_expired_reads: true,
             forwarding: true,
+            raises_format: true,
             retention: Some(Retention::default()),
             ..ReplicaOptions::default()
         }
@@ -70,8 +73,7 @@ pub enum Accepted {
     Change,
 }
 
-/// The node around a replica. No method may block. The defaults describe a cluster of one group
-/// whose nodes all run this version.
+/// The node around a replica. No method may block. The defaults describe a cluster of one group.
 ///
 /// The replica updates its group's watches, but the host owns them because it shares them with
 /// their readers.
@@ -90,25 +92,6 @@ pub trait Host {
     /// Whether a member ever had this ID.
     fn is_used(&self, _id: NodeId) -> bool {
         false
-    }
-
-    /// Whether the given node runs a version that cannot read the log.
-    fn is_too_old(&self, _node: ReplicaId) -> bool {
-        false
-    }
-
-    /// On the leader: re-encodes a command in a format that all members support.
-    ///
-    /// # Errors
-    ///
-    /// Returns the ID of the member with the oldest version if there is no such format.
-    fn negotiate_format(
-        &mut self,
-        command: Payload,
-        _members: &Members,
-        _store: &Store,
-    ) -> Result<Payload, NodeId> {
-        Ok(command)
     }
 
     /// Called when the core accepts a request.

@@ -13,8 +13,8 @@
 //! restart does not keep leases alive, the leader logs the remaining TTLs before a leadership
 //! transfer ([`LeaseCheckpoint::RemainingTtls`]).
 //!
-//! Older leaders renew without logging checkpoints. Each leader therefore logs one, even an empty
-//! one, as soon as any lease exists. After a term without a checkpoint, all TTLs restart.
+//! Old logs have terms whose leader logged no renewals. Each leader therefore logs a checkpoint, even
+//! an empty one, as soon as any lease exists. After a term without one, all TTLs restart.
 //!
 //! A lease that several groups share expires through `main` (see `shared`).
 

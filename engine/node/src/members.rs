@@ -31,8 +31,6 @@ pub enum MembershipError {
         /// The voters that do not respond.
         unreachable: Vec<NodeId>,
     },
-    /// This new member runs a version that is too old for the contents of the log.
-    TooOld(NodeId),
     /// Another change is in progress. The text describes it.
     Pending(String),
 }

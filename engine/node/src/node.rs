@@ -43,7 +43,7 @@ use groups::Group;
 use locks::Locks;
 use members::PendingMemberChange;
 use raftwerk_core::Time;
-use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::ranges::RangesView;
 use range_batch::RangeBatch;
 use std::collections::VecDeque;

@@ -82,8 +82,6 @@ pub enum WriteOutcome {
     Corrupt,
     /// Not executed: the disk is full.
     NoSpace,
-    /// Not executed: the member with this ID is too old to apply the command.
-    TooOld(NodeId),
     /// Not executed: the range map changed while the write was queued.
     StaleMap,
     /// It was not committed, and never will be.

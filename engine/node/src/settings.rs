@@ -1,8 +1,8 @@
 //! Replicated cluster settings: users, alarms, member names and ranges.
 //!
 //! The store replicates them as one opaque JSON value. Only [`Settings::admit`] has to be
-//! deterministic. A node drops unknown fields when it rewrites the settings, so a new field needs a
-//! feature level.
+//! deterministic. A node drops unknown fields when it rewrites the settings, so a new field must
+//! tolerate that, unless the previous release already keeps it.
 
 use crate::access::Access;
 use crate::admission::UsedIds;
@@ -31,27 +31,22 @@ pub struct Settings {
     pub ranges: RangeMap,
     /// The last ID that was reserved for a node without `--id`.
     pub last_id: u64,
-    /// The IDs of past and present members. If an older node drops them, the leader records them again.
+    /// The IDs of past and present members.
     #[serde(skip_serializing_if = "UsedIds::is_empty")]
     pub used_ids: UsedIds,
-    /// For each group, the last compaction that an etcd client requested. An older node drops
-    /// fields that it does not know when it writes the settings. That is harmless here: repeating
-    /// the compaction merely succeeds once more.
+    /// For each group, the last compaction that an etcd client requested.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub compacted: BTreeMap<GroupId, u64>,
     /// A restore derives new revisions from the clock. This is how far the revisions are ahead of
-    /// the clock, which every backup records. If an older node drops this field, a restore
-    /// estimates it from the backup and warns.
+    /// the clock, which every backup records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision_lead: Option<u64>,
     /// The URL with which each member was added. It is written before the membership entry, to
-    /// reserve the URL. If an older node drops this field, each node still has its own table of
-    /// peer addresses.
+    /// reserve the URL.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub member_urls: BTreeMap<NodeId, String>,
     /// For each group, the replicas whose stores differ. When they agree again, the entry stays but
-    /// is empty, so that a node can tell this from an entry that an older node has dropped. The
-    /// next comparison restores a dropped entry.
+    /// is empty, because 0.10.0 ignores its removal.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub diverged: BTreeMap<GroupId, Divergence>,
 }

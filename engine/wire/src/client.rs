@@ -241,8 +241,7 @@ pub struct Status {
     pub revision: u64,
     /// Raftwerk version.
     pub version: String,
-    /// Lowest known feature level among the members. The leader writes no entries that need a
-    /// higher level.
+    /// Lowest known feature level among the members.
     #[serde(default)]
     pub level: u8,
     /// Result of the WAL checksum verification at startup: `clean`, or a description of what was

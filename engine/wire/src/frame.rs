@@ -13,8 +13,8 @@
 //! **To change the format** ([`PeerHello`], or `Message` and the core types inside it): postcard is
 //! positional and has no defaults, so any change breaks rolling upgrades. Put new information in
 //! the headers of the request that opens the connection (`native/peers/src/cluster_flags.rs`,
-//! `level.rs`). Add a new message as the last variant, and send it only to peers whose feature
-//! level supports it. A new [`PROTOCOL`] splits the cluster in two, so it is the last resort.
+//! `level.rs`). Add a new message as the last variant, and send it only once the previous release
+//! reads it. A new [`PROTOCOL`] splits the cluster in two, so it is the last resort.
 //!
 //! Decoding never panics, rejects frames above [`MAX_FRAME_BYTES`], and allocates at most a fixed
 //! multiple of the frame's size, whatever lengths the frame claims.

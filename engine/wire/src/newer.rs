@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-/// This version's feature level (see `native/peers/src/level.rs`).
+/// This version's feature level: the newest request format and directory layout that it reads.
 pub const LEVEL: u8 = 8;
 
 /// Data was written by a newer version.

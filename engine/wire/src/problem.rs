@@ -126,7 +126,7 @@ kinds! {
     CalledOff = 409 "called_off":
         "The learner was demoted or removed before its promotion completed.",
     TooOld = 409 "too_old":
-        "A current or joining member's version does not support the request. Upgrade it.",
+        "A member's version does not support the request. Upgrade it.",
     IdInUse = 409 "id_in_use": "Another member has this ID. Choose an unused ID.",
     IdUsed = 409 "id_used": "A former member had this ID. Choose an ID that was never used.",
     UrlInUse = 409 "url_in_use":

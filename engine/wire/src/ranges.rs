@@ -70,7 +70,6 @@ pub struct RangeMap {
     /// Recent changes with their reasons, oldest first.
     pub decisions: Vec<String>,
     /// The last entries of `decisions` as message keys and values, for the web UI. The format is not stable.
-    // Needs no feature level: if an older node drops it, the UI shows `decisions`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<Object>))]
     pub reasons: Vec<Reason>,
@@ -85,11 +84,9 @@ pub struct RangeMap {
     #[cfg_attr(feature = "openapi", schema(value_type = u32))]
     pub last_group: GroupId,
     /// The number of voters before a `--bootstrap` cluster shrank by itself. Absent once it has grown back.
-    // Needs no feature level: if an older node drops it, only a note in `status` is lost.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub shrunk_from: usize,
     /// Whether the cluster was created with `--bootstrap`, so that every leader manages the voters.
-    // Needs no feature level: if an older node drops it, the nodes that have seen it set it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub self_healing: bool,
 }
@@ -187,17 +184,14 @@ pub struct NodeLabel {
     pub full: bool,
     /// Whether the node may be taken away without notice. Such nodes are kept a minority of each range's
     /// replicas and, with `--expect`, of the voters.
-    // Needs no feature level: if an older node drops it, the node sets its label again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub preemptible: bool,
     /// Whether the node has confirmed that it is not preemptible. Set only in a cluster that has
     /// had a preemptible node.
-    // Needs no feature level, like `preemptible`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub permanent: bool,
     /// Whether the node last ran with `--keep-size`. A `--bootstrap` cluster with such a member
     /// keeps its unreachable members.
-    // Needs no feature level, like `preemptible`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_size: bool,
 }

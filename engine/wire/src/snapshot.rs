@@ -7,7 +7,7 @@
 //! **To change the format** ([`SnapshotHeader`], or the core's `SnapshotMeta` and `Members` inside it):
 //! postcard is positional and has no defaults, so any change alters the bytes. Raise [`FORMAT`],
 //! which stays first, and keep the old types for reading old files. Snapshots are sent to peers, so
-//! write the new format only when all members can read it (`native/peers/src/level.rs`). The state
+//! write the new format only once the previous release reads it. The state
 //! has the same rules in `engine/kv/src/snapshot.rs`.
 //!
 //! Numbers are little-endian. The header has the state's last entry, length and hash. Parsing it

@@ -157,10 +157,7 @@ async fn time_to_live(
 
 /// Parses the caller and operation of a request. Only a newer version can have sent a head that
 /// this node cannot parse, so the error says that this node is too old.
-fn decode_head(
-    main: &GroupHandle,
-    request: &ForwardedRequest,
-) -> Result<ForwardedHead, ApiError> {
+fn decode_head(main: &GroupHandle, request: &ForwardedRequest) -> Result<ForwardedHead, ApiError> {
     serde_json::from_slice(&request.head).map_err(|err| {
         let node = main.node.id;
         let message =

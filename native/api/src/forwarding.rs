@@ -14,16 +14,15 @@ pub(crate) use raftwerk_channels::forwarding::{ForwardedRequest, ForwardedRespon
 
 use bytes::Bytes;
 use connection::{PendingForward, Queued, Recipient};
-use errors::{RequestKind, rejection_error, stale_settings, too_old};
+use errors::{RequestKind, rejection_error};
 use prost::Message;
 use raftwerk_channels::call::{Envelope, TrafficClass};
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_core::Refusal;
-use raftwerk_kv::{CommandResult, LEASE_LOG_VERSION};
+use raftwerk_kv::CommandResult;
 use raftwerk_net::background;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::admission::MIN_PEER_LEVEL;
 use raftwerk_node::forward::AttemptOutcome;
 use raftwerk_node::node::{Attempt, MAIN};
 use raftwerk_node::{AppliedWrite, ReplicaRequest};
@@ -36,10 +35,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
-
-/// The first feature level at which a leader checks [`ForwardedRequest::settings`]. A node's
-/// feature level is the newest request format that its version can read.
-const SETTINGS_CHECK_LEVEL: u8 = LEASE_LOG_VERSION;
 
 /// Nodes send this error kind to each other in place of [`ErrorKind::StaleSettings`].
 pub(crate) const STALE_SETTINGS_ON_WIRE: ErrorKind = ErrorKind::PreconditionFailed;
@@ -104,21 +99,7 @@ impl Forwarder {
         };
         let mut traffic_class = envelope.next_traffic_class();
         let mut message = envelope.message_for(group);
-        // Whether the peer's version can read the request format `level`. Every version reads the
-        // formats up to `MIN_PEER_LEVEL`, so those work even while the peer's version is unknown.
-        let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
-        // The request asks the leader to verify that this node's users and roles are current, which
-        // an older leader cannot do. The error makes the service update the users and roles, after
-        // which the retry needs no such check.
-        let asks_for_settings_check = message.settings.is_some();
-        if asks_for_settings_check && !supports(SETTINGS_CHECK_LEVEL) {
-            return waiter.fail(AttemptOutcome::Rejected, &stale_settings());
-        }
         if let ReplicaRequest::Write(command) = request {
-            // An older leader would report an unknown request format as corruption.
-            if !supports(raftwerk_kv::Request::version_of(&command)) {
-                return waiter.fail(AttemptOutcome::Unready, &too_old(node));
-            }
             if command.len() > BUDGET_SMALL {
                 traffic_class = TrafficClass::LargeWrites;
             }

@@ -359,7 +359,7 @@ async fn peer(
         let stopped = reached(main.node.phases.clone(), ShutdownPhase::Stopped);
         raftwerk_peers::accept::serve(&main.node.peers, headers, socket, stopped).await;
     });
-    // Tell the peer this node's feature level, and whether authentication is enabled.
+    // Tell the peer this node's version, and whether authentication is enabled.
     peers.levels.add_to(response.headers_mut());
     response.headers_mut().extend(introduction);
     Ok(response)

@@ -168,7 +168,12 @@ impl LocalSettings {
     pub fn is_diverged(&self, group: GroupId, replica: ReplicaId) -> bool {
         let is_listed = |record: &Divergence| record.replicas.contains(&replica);
         self.has_divergences.load(SeqCst)
-            && self.applied.borrow().diverged.get(&group).is_some_and(is_listed)
+            && self
+                .applied
+                .borrow()
+                .diverged
+                .get(&group)
+                .is_some_and(is_listed)
     }
 
     /// Makes newly applied settings visible to all tasks. Call this before serving any read from

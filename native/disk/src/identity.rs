@@ -53,8 +53,7 @@ use std::path::{Path, PathBuf};
 /// otherwise report it as corrupt.
 ///
 /// Once the log contains entries of a higher feature level, `native/peers` raises the layout to
-/// that level. The layout must not start that high, because the node would then reject peers that
-/// run older versions.
+/// that level.
 pub const FORMAT: u32 = 2;
 
 /// The newest layout that this version can read.

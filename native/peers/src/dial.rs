@@ -488,9 +488,6 @@ async fn send_queued(
     } else {
         link.next_bulk()
     };
-    // Since the handshake, the log may have received entries that the peer's version cannot read.
-    let version_check = peers.levels.known.lock().check(link.id);
-    version_check.map_err(|err| Disconnect::Incompatible(err.to_string()))?;
     // Make the connection's loop call this function again for the rest.
     if has_more {
         link.wake_sender.notify_one();
@@ -597,7 +594,6 @@ mod tests {
         let peers = &harness().peers;
         let (socket, mut remote) = socket_pair(peers).await;
         let link = peers.links.find(NodeId(2)).unwrap();
-        peers.levels.known.lock().record_peer(link.id, 6);
         let message = Vec::from_iter(
             (0..=250u8)
                 .cycle()
@@ -626,22 +622,6 @@ mod tests {
         let (received, pings, _) = reader.join().unwrap();
         assert!(received == message);
         assert!(pings >= FRAGMENTS, "{pings}");
-    }
-
-    /// Node 2 connected before the log received an entry that it cannot read.
-    #[tokio::test]
-    async fn connection_closes_when_peer_becomes_too_old() {
-        let peers = &harness().peers;
-        let (socket, _remote) = socket_pair(peers).await;
-        let link = peers.links.find(NodeId(2)).unwrap();
-        let mut writer = Writer::new(socket.split().0, &link, &peers.timing);
-        let peer_level = 6;
-        peers.levels.known.lock().record_peer(link.id, peer_level);
-        assert!(send_queued(peers, &link, &mut writer).await.is_ok());
-        // The log receives an entry in a newer format.
-        peers.levels.known.lock().require(peer_level + 1);
-        let result = send_queued(peers, &link, &mut writer).await;
-        assert!(result.is_err_and(|disconnect| disconnect.reason().starts_with("upgrade node 2")));
     }
 
     /// The backoff stays bounded however often the connection has failed.

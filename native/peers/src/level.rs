@@ -1,32 +1,51 @@
-//! Exchanges feature levels with peers, and records them. The rules are those of [`Levels`].
+//! Exchanges versions and feature levels with peers, in the headers of the request that opens a
+//! connection and of its response. Nothing is negotiated: a peer is either accepted or too old.
 //!
-//! Each node sends its level in a header when a connection is opened, in the request and in the
-//! response.
+//! | Release        | Recognized by        | Result                     |
+//! |----------------|----------------------|----------------------------|
+//! | up to 0.4.0    | A level below 8      | Rejected                   |
+//! | 0.5.0, 0.6.0   | No introduction      | Rejected when it dials     |
+//! | 0.7.0 to 0.9.0 | Looks like 0.10.0    | Accepted, but unsupported  |
+//! | 0.10.0         | No version           | Accepted                   |
+//!
+//! Each peer's last level is kept in `levels.json`. That shows which peers have ever connected, and
+//! 0.10.0 relies on the file after a rollback.
 
-use crate::Links;
 use crate::link::Link;
 use crate::records::PeerRecords;
 use crate::tasks::Tasks;
+use crate::{Links, introduction};
 use axum::http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Entry, Members, Payload};
-use raftwerk_kv::Store;
-use raftwerk_node::admission::{FIRST_LEVEL, HandshakeError, Levels, MIN_PEER_LEVEL, level_of};
-use raftwerk_wire::ids::{NodeId, ReplicaId};
+use raftwerk_core::{Entry, EntryBody};
+use raftwerk_disk::identity::Levels;
+use raftwerk_kv::{REQUEST_VERSION, Request};
+use raftwerk_node::admission::HandshakeError;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
 use std::sync::Arc;
 use tracing::{Span, info};
 
-/// The header that contains the level.
+const _: () = assert!(REQUEST_VERSION <= LEVEL);
+
+/// The feature level of the first release, which announced none.
+pub(crate) const FIRST_LEVEL: u8 = 2;
+
+/// The lowest level that is accepted from a peer. Stored data of every level remains readable.
+const MIN_PEER_LEVEL: u8 = 8;
+
+/// The header that contains the sender's release, from 0.11.0 on.
+const VERSION_HEADER: &str = "raftwerk-version";
+
+/// The header that contains the level. Probes recognize a node by it.
 pub(crate) const LEVEL_HEADER: &str = "raftwerk-level";
 
 /// Sent only while authentication is enabled, with the revision of the cluster's settings. A new or
 /// lagging node thus learns that it must reject unauthenticated requests, before its log says so.
 const AUTH_HEADER: &str = "raftwerk-guarded";
 
-/// The feature level that a peer announces: the newest log entry format that it can read. The
-/// first release sends none.
+/// The feature level that a peer announces: the newest log entry format that it can read.
 fn announced_level(headers: &HeaderMap) -> u8 {
     let announced = headers
         .get(LEVEL_HEADER)
@@ -36,11 +55,20 @@ fn announced_level(headers: &HeaderMap) -> u8 {
         .unwrap_or(FIRST_LEVEL)
 }
 
-/// The feature levels of all linked peers, and of the local log.
+/// Rejects a dialer of a release that sent no introduction.
+pub(crate) fn check_request(id: NodeId, headers: &HeaderMap) -> Result<(), HandshakeError> {
+    if headers.contains_key(VERSION_HEADER) || headers.contains_key(introduction::HEADER) {
+        return Ok(());
+    }
+    Err(HandshakeError::TooOld(id))
+}
+
+/// The last known feature levels of all linked peers.
 pub struct PeerLevels {
+    me: NodeId,
     /// Lock this before the links. It is held while links are removed, so that no level outlives
     /// its link.
-    pub(crate) known: Mutex<Levels>,
+    known: Mutex<Levels>,
     links: Arc<Links>,
     /// Provides the authentication state for handshakes.
     settings: Arc<LocalSettings>,
@@ -60,12 +88,9 @@ impl PeerLevels {
     ) -> PeerLevels {
         let mut peer_levels = records.levels();
         peer_levels.retain(|id, _| links.find(*id).is_some());
-        // A feature level is the newest log entry format that a node can read. The data directory's
-        // format version (layout) is the highest level among its entries, so peers need that level.
-        let level_of_log = u8::try_from(records.layout()).unwrap_or(LEVEL);
-        let required_level = level_of_log.max(MIN_PEER_LEVEL);
         PeerLevels {
-            known: Mutex::new(Levels::new(me, LEVEL, peer_levels, required_level)),
+            me,
+            known: Mutex::new(peer_levels),
             links,
             settings,
             records,
@@ -74,9 +99,11 @@ impl PeerLevels {
         }
     }
 
-    /// Adds this node's feature level to the headers for a peer. If authentication is enabled, also
-    /// adds the revision of the settings that say so.
+    /// Adds this node's version and feature level to the headers for a peer. If authentication is
+    /// enabled, also adds the revision of the settings that say so.
     pub fn add_to(&self, headers: &mut HeaderMap) {
+        let version = HeaderValue::from_static(env!("CARGO_PKG_VERSION"));
+        headers.insert(VERSION_HEADER, version);
         headers.insert(LEVEL_HEADER, HeaderValue::from(u16::from(LEVEL)));
         let settings = self.settings.get();
         if settings.access.enabled {
@@ -89,7 +116,7 @@ impl PeerLevels {
     /// authentication is enabled.
     ///
     /// # Errors
-    /// The peer is too old for the entries in the log.
+    /// The peer is too old.
     pub(crate) fn on_handshake(
         self: &Arc<Self>,
         id: NodeId,
@@ -105,21 +132,24 @@ impl PeerLevels {
             .and_then(|value| value.to_str().ok()?.parse().ok());
         // The peer omits the header while authentication is disabled. Passing 0 then does nothing.
         self.settings.on_auth_enabled(auth_revision.unwrap_or(0));
-        let has_changed = levels.record_peer(id, announced_level(headers));
-        if has_changed {
+        let level = announced_level(headers);
+        if levels.insert(id, level) != Some(level) {
             let this = Arc::clone(self);
-            let current_levels = move || this.known.lock().peers().clone();
+            let current_levels = move || this.known.lock().clone();
             self.tasks
                 .save_in_background(|records| records.save_levels(current_levels));
         }
-        levels.check(id)
+        if level < MIN_PEER_LEVEL {
+            return Err(HandshakeError::TooOld(id));
+        }
+        Ok(())
     }
 
     /// Removes these nodes' levels and links under one lock, so that a concurrent handshake cannot
     /// record a level for a node without a link. Returns the removed links.
     pub(crate) fn remove_with_links(&self, ids: &[NodeId]) -> Vec<Arc<Link>> {
         let mut levels = self.known.lock();
-        ids.iter().for_each(|id| levels.forget(*id));
+        levels.retain(|id, _| !ids.contains(id));
         self.links.remove(ids)
     }
 
@@ -127,22 +157,10 @@ impl PeerLevels {
     /// connected.
     #[must_use]
     pub fn of(&self, id: NodeId) -> Option<u8> {
-        self.known.lock().of(id)
-    }
-
-    /// Re-encodes a request so that all members can read it. See [`Levels::negotiate_format`].
-    ///
-    /// # Errors
-    /// No such encoding exists. Returns the ID of the member with the oldest version.
-    pub fn encode_for_members(
-        &self,
-        request: Payload,
-        members: &Members,
-        store_format: u8,
-    ) -> Result<Payload, NodeId> {
-        self.known
-            .lock()
-            .negotiate_format(request, members, store_format)
+        if id == self.me {
+            return Some(LEVEL);
+        }
+        self.known.lock().get(&id).copied()
     }
 
     /// Inspects a command that a range (shard) has applied, in case it announces that
@@ -151,23 +169,8 @@ impl PeerLevels {
         self.settings.on_command(command);
     }
 
-    /// Records the feature level of a store that was loaded from a snapshot.
-    pub fn on_snapshot_loaded(&self, store: &Store) {
-        self.known.lock().require_for_store(store);
-    }
-
-    /// Whether a node is known to be too old for the entries in the log.
-    #[must_use]
-    pub fn is_too_old(&self, node: ReplicaId) -> bool {
-        self.known
-            .lock()
-            .check(NodeId::of_main_replica(node))
-            .is_err()
-    }
-
-    /// Locks out the Raftwerk versions that are too old to read these entries. Such a version can
-    /// then neither connect as a peer, nor open the data directory, whose format version (layout)
-    /// is raised. Must be called before the entries are acknowledged.
+    /// Raises the data directory's format version (layout), so that a version that cannot read
+    /// these entries does not open it. Must be called before the entries are acknowledged.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -176,64 +179,66 @@ impl PeerLevels {
         if level <= FIRST_LEVEL || !self.records.raise_layout(level.into())? {
             return Ok(());
         }
-        self.known.lock().require(level);
         // A new directory has no earlier version to return to.
         if self.records.admission().has_started_empty() {
             return Ok(());
         }
         info!(parent: &self.span, "the log now contains entries of feature level {level}: \
-                                   raftwerk versions below that level can no longer join the \
-                                   cluster or open this data directory");
+                                   raftwerk versions below that level can no longer open this \
+                                   data directory");
         Ok(())
     }
+}
+
+/// The highest level of these entries.
+fn level_of(entries: &[Entry]) -> u8 {
+    let levels = entries.iter().map(|entry| match &entry.body {
+        EntryBody::Command(request) => Request::version_of(request),
+        EntryBody::Noop | EntryBody::Membership(_) => FIRST_LEVEL,
+    });
+    levels.max().unwrap_or(FIRST_LEVEL)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::snapshot_transfer::tests::harness;
-    use raftwerk_core::{EntryBody, LogId};
+    use raftwerk_core::LogId;
     use raftwerk_disk::identity::{DataDir, FORMAT, Identity};
-    use raftwerk_kv::{Command, Detail, Request};
+    use raftwerk_kv::{Command, Detail};
 
     #[tokio::test]
-    async fn unsupported_peer_is_told_upgrade_path() {
+    async fn only_a_peer_that_is_known_to_be_too_old_is_rejected() {
         let harness = harness();
         let levels = &harness.peers.levels;
-        assert_eq!(levels.of(NodeId(2)), None);
+        let peer = NodeId(2);
+        let accept = |headers: &HeaderMap| {
+            let accepted = levels.on_handshake(peer, headers);
+            accepted.and_then(|()| check_request(peer, headers))
+        };
+        let too_old = Err(HandshakeError::TooOld(peer));
+        assert_eq!(levels.of(peer), None);
         let mut headers = HeaderMap::new();
-        // A peer without the level header runs the first release, which is too old.
-        assert!(levels.on_handshake(NodeId(2), &headers).is_err());
-        // Level 5 is below the oldest supported level, so the error names a commit to upgrade to
-        // first.
-        headers.insert(LEVEL_HEADER, 5.into());
-        let message = levels
-            .on_handshake(NodeId(2), &headers)
-            .unwrap_err()
-            .to_string();
-        assert!(message.contains("(d4c2f89d) first"), "{message}");
-        assert_eq!(
-            crate::handshake::truncate_reason(&message),
-            message,
-            "the message should fit in a close frame"
-        );
+        assert_eq!(accept(&headers), too_old, "the first release");
+        headers.insert(LEVEL_HEADER, 7.into());
+        assert_eq!(levels.on_handshake(peer, &headers), too_old, "0.4.0");
+        headers.insert(LEVEL_HEADER, 8.into());
+        assert_eq!(accept(&headers), too_old, "0.6.0");
+        headers.insert(introduction::HEADER, HeaderValue::from_static("{}"));
+        assert_eq!(accept(&headers), Ok(()), "0.10.0");
 
-        // Level 5 stays recorded for the rejected peer, but must not block writes. They use the
-        // oldest supported format. The store is new, so it has applied no request of any format.
-        let members = Members::of_voters([1, 2, 3].map(ReplicaId));
-        let put = Request::from(Command::put("x", "1")).encode();
-        let store_format = 0;
-        let entry = levels
-            .encode_for_members(put.into(), &members, store_format)
-            .unwrap();
-        assert_eq!(Request::version_of(&entry), MIN_PEER_LEVEL);
+        let mut ours = HeaderMap::new();
+        levels.add_to(&mut ours);
+        assert_eq!(ours[VERSION_HEADER], env!("CARGO_PKG_VERSION"));
+        assert_eq!(accept(&ours), Ok(()));
+        assert_eq!(levels.of(peer), Some(LEVEL));
+    }
 
-        // The peer is upgraded to the oldest supported level, and then to this node's level.
-        headers.insert(LEVEL_HEADER, u16::from(MIN_PEER_LEVEL).into());
-        assert_eq!(levels.on_handshake(NodeId(2), &headers), Ok(()));
-        levels.add_to(&mut headers);
-        assert_eq!(levels.on_handshake(NodeId(2), &headers), Ok(()));
-        assert_eq!(levels.of(NodeId(2)), Some(LEVEL));
+    #[test]
+    fn advice_for_an_old_peer_fits_in_a_close_frame() {
+        let message = HandshakeError::TooOld(NodeId(u64::MAX)).to_string();
+        let sent = crate::handshake::truncate_reason(&message);
+        assert!(sent.ends_with("Its data is intact"), "{sent}");
     }
 
     #[test]

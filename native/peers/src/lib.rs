@@ -28,7 +28,7 @@
 //! | `link`              | The connection to one peer, with its address and `queue` |
 //! | `links`             | All links: sending, and injected partitions              |
 //! | `link_history`      | When each link went up and down                          |
-//! | `level`             | The feature levels of peers and of the log               |
+//! | `level`             | The versions of peers, and which are too old             |
 //! | `snapshot_transfer` | Sends snapshots, at lower priority than messages         |
 //!
 //! The remaining modules use those components:
@@ -88,7 +88,7 @@ use raftwerk_wire::ids::NodeId;
 use parking_lot::Mutex;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Members, Timing};
+use raftwerk_core::Timing;
 use raftwerk_disk::identity::Addresses;
 use raftwerk_net::client::Client;
 use raftwerk_wire::frame::PeerHello;
@@ -114,7 +114,7 @@ pub struct Peers {
     pub groups: Arc<Groups>,
     /// Sends to the peers.
     pub links: Arc<Links>,
-    /// The log entry formats (feature levels) that each peer can read, and that the log contains.
+    /// The last known feature level of each peer.
     pub levels: Arc<PeerLevels>,
     /// Sends snapshots.
     pub transfers: Arc<SnapshotTransfers>,
@@ -420,15 +420,6 @@ impl Peers {
             .collect()
     }
 
-    /// The members of the cluster, or all known nodes until this node has learned the members. All
-    /// are listed as voters, whatever their real role.
-    #[must_use]
-    pub fn nodes(&self) -> Members {
-        let members = self.roster.members();
-        let ids = members.unwrap_or_else(|| self.links.ids().chain([self.hello.node]).collect());
-        Members::of_voters(ids.into_iter().map(NodeId::main_replica))
-    }
-
     /// Returns whether a peer is connected, and the reason if it is not. For a connected peer, the
     /// message describes mismatched flags, if any.
     #[must_use]
@@ -464,7 +455,9 @@ mod tests {
         // Member 3 has no known address, and node 4 is joining.
         peers.roster.set_membership(raftwerk_core::Membership {
             id: raftwerk_core::LogId::new(1, 1),
-            members: Members::of_voters([1, 2, 3].map(|id| NodeId(id).main_replica())),
+            members: raftwerk_core::Members::of_voters(
+                [1, 2, 3].map(|id| NodeId(id).main_replica()),
+            ),
         });
         let url = PeerUrl::parse("http://127.0.0.1:1").unwrap();
         peers.add_peer(NodeId(4), &url).unwrap();

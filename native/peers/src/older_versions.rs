@@ -1,8 +1,9 @@
 //! Reconstructs the peer metadata that the first release (698b3da) did not write.
 
+use crate::level::FIRST_LEVEL;
 use crate::records::PeerRecords;
 use raftwerk_disk::identity::Levels;
-use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
+use raftwerk_node::admission::UsedIds;
 use raftwerk_wire::ids::NodeId;
 
 impl PeerRecords {

@@ -88,10 +88,7 @@ impl Roster {
 
     /// Merges the used IDs that another node has reported, as inclusive ranges.
     pub(crate) fn merge_reported_ids(self: &Arc<Self>, node: NodeId, ranges: Vec<[u64; 2]>) {
-        // An empty list comes from a version that does not track used IDs, and is not a report.
-        if !ranges.is_empty() {
-            self.known.lock().id_reporters.insert(node);
-        }
+        self.known.lock().id_reporters.insert(node);
         self.add_used(ranges);
     }
 

@@ -12,7 +12,7 @@ mod window;
 
 use crate::Links;
 use crate::groups::Groups;
-use crate::limits::{SNAPSHOT_STALL_TIMEOUT, SNAPSHOT_MAX_CHUNKS_IN_FLIGHT, SNAPSHOT_MAX_RESTARTS};
+use crate::limits::{SNAPSHOT_MAX_CHUNKS_IN_FLIGHT, SNAPSHOT_MAX_RESTARTS, SNAPSHOT_STALL_TIMEOUT};
 use crate::tasks::Tasks;
 use parking_lot::Mutex;
 use raftwerk_channels::inbox::PriorityEvent;

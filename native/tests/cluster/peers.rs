@@ -22,7 +22,12 @@ const CLOSE_REJECTED: u16 = 4_001;
 const CLOSE_PROTOCOL_ERROR: u16 = 1_002;
 
 async fn open(cluster: &Cluster) -> Socket {
-    let client = cluster.client(1).with_headers(&[("raftwerk-level", LEVEL)]);
+    let level = LEVEL.to_string();
+    let headers = [
+        ("raftwerk-level", level.as_str()),
+        ("raftwerk-version", env!("CARGO_PKG_VERSION")),
+    ];
+    let client = cluster.client(1).with_headers(&headers);
     client.websocket("/v1/peer").await
 }
 

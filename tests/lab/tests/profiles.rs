@@ -207,7 +207,7 @@ fn nodes_bootstrap_join_leave_and_lose_disks() {
     let rare = "site.addresses_released site.clusters_moved site.addresses_exchanged
         site.addresses_borrowed site.addresses_reused site.restores site.test_copies site.recoveries
         site.mistaken_recoveries site.backups_tried site.expected_clusters site.used_ids_rejected
-        site.additions_lost site.old_peers_rejected";
+        site.additions_lost";
     assert_counters_reach("joining", AtLeast(2), rare);
 }
 

@@ -34,9 +34,6 @@ use raftwerk_wire::access::{AccessError, PermissionType};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The feature level from which a leader enforces a [`LeaseGuard`].
-pub const LEASE_GUARD_LEVEL: u8 = 8;
-
 /// The leases that a command may revoke or attach keys to, in ascending order.
 #[must_use]
 pub fn leases_of(command: &Command) -> Vec<i64> {

@@ -1,9 +1,9 @@
 //! Peer handshake validation.
 //!
-//! Both sides send a hello, and each checks the other's with [`check_handshake`], [`check_process`],
-//! [`Admission::check_peer`](super::Admission::check_peer) and [`Levels::record_peer`](super::Levels::record_peer).
+//! Both sides send a hello, and each checks the other's with [`check_handshake`], [`check_process`]
+//! and [`Admission::check_peer`](super::Admission::check_peer).
 
-use super::{Introduction, Locations, MIN_PEER_LEVEL, PROBE_INTERVAL};
+use super::{Introduction, Locations, PROBE_INTERVAL};
 use raftwerk_core::{ClusterId, Span};
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
@@ -43,15 +43,8 @@ pub enum HandshakeError {
     InitialMembersMismatch(NodeId, NodeId),
     /// The table of known peers is full.
     TooManyPeers,
-    /// The peer cannot read the log.
-    TooOld {
-        /// The peer.
-        node: NodeId,
-        /// Its feature level.
-        level: u8,
-        /// The level of the entries in the log.
-        needed: u8,
-    },
+    /// The peer runs a release that this one cannot work with.
+    TooOld(NodeId),
     /// The peer is acceptable, but the driver failed to register it.
     Failed(String),
 }
@@ -191,19 +184,10 @@ impl fmt::Display for HandshakeError {
             HandshakeError::TooManyPeers => {
                 f.write_str("this node has reached its limit of known peers")
             }
-            HandshakeError::TooOld { node, level, .. } if *level < MIN_PEER_LEVEL => write!(
+            HandshakeError::TooOld(node) => write!(
                 f,
-                "node {node} is too old: upgrade all nodes to 0.1.0 (d4c2f89d) first, or stop all \
-                 nodes and upgrade them together"
-            ),
-            HandshakeError::TooOld {
-                node,
-                level,
-                needed,
-            } => write!(
-                f,
-                "upgrade node {node}: the log contains entries of feature level {needed}, and it \
-                 understands only {level}"
+                "node {node} is too old: stop all nodes, upgrade each one, and start them again. \
+                 Its data is intact"
             ),
             HandshakeError::Failed(reason) => f.write_str(reason),
         }

@@ -151,7 +151,6 @@ impl Introduction {
             && self.cluster == ours.cluster.to_string()
             && removed.any(|member| is_same_address(&member.url, &ours.url))
     }
-
 }
 
 /// The state from which a node introduces itself.

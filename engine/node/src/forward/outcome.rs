@@ -46,9 +46,6 @@ impl AttemptOutcome {
             | WriteOutcome::NoSpace
             | WriteOutcome::StaleMap
             | WriteOutcome::Unauthorized => AttemptOutcome::Rejected,
-            // A member runs a version that cannot read the write, or has not reported its version
-            // to the leader yet.
-            WriteOutcome::TooOld(_) => AttemptOutcome::Unready,
             WriteOutcome::Lost => AttemptOutcome::NotExecuted,
             WriteOutcome::Unknown => AttemptOutcome::Unknown,
         })

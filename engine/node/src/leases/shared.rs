@@ -53,9 +53,6 @@ pub(super) struct SharedLeaseState {
     /// Leases whose deadline has passed, and that wait for `main` to end them. They have left the
     /// expiry queue.
     pub overdue: BTreeSet<i64>,
-    /// This group revokes the next batch of expired shared leases itself, instead of asking `main`.
-    /// See [`LeaseDeadlines::expire_locally`].
-    expires_locally: bool,
 }
 
 /// An unfinished pass that extends each shared lease to a full TTL. None may expire meanwhile.
@@ -121,9 +118,6 @@ impl LeaseDeadlines {
         store: &Store,
         now: Time,
     ) -> Vec<SharedLease> {
-        // Expiring shared leases locally is only a fallback for a cluster without a lease log. Now
-        // that one exists, it may hold renewals that this group has not read.
-        self.leader.shared.expires_locally = false;
         let mut ended = Vec::new();
         if !self.leads_applied_term() || self.tracking.is_some() {
             return ended;
@@ -158,15 +152,10 @@ impl LeaseDeadlines {
         self.leader.shared.last_read_sequence = 0;
     }
 
-    /// Moves the shared leases from `expired` to the `overdue` set, because only `main` may end
-    /// them. The exception is the first call after [`LeaseDeadlines::expire_locally`], which leaves
-    /// them in `expired` for this group to revoke.
+    /// Moves the shared leases from `expired` to the `overdue` set, because only `main` may end them.
     pub fn defer_shared_to_main(&mut self, expired: &mut Vec<i64>, store: &Store) {
-        let state = &mut self.leader.shared;
-        if !std::mem::take(&mut state.expires_locally) || state.extension.is_some() {
-            let shared = expired.extract_if(.., |id| store.shared_lease(*id).is_some());
-            state.overdue.extend(shared);
-        }
+        let shared = expired.extract_if(.., |id| store.shared_lease(*id).is_some());
+        self.leader.shared.overdue.extend(shared);
     }
 
     /// The command that asks `main` to end the shared leases whose deadline has passed here. It
@@ -186,15 +175,6 @@ impl LeaseDeadlines {
             },
             leases: leases.take(MAX_BATCH).collect(),
         })
-    }
-
-    /// Lets this group revoke its overdue shared leases itself. This is the fallback while some
-    /// member is too old for the lease log: renewals then go to every group that has a copy of the
-    /// lease, and each group expires its own copy.
-    pub fn expire_locally(&mut self) {
-        let overdue = std::mem::take(&mut self.leader.shared.overdue);
-        self.leader.shared.expires_locally = !overdue.is_empty();
-        self.requeue(overdue.into_iter().collect());
     }
 
     /// If this shared lease is waiting for `main` to end it, puts it back into the expiry queue.

@@ -485,7 +485,7 @@ impl<C: Caller> Node<C> {
             (CallOwner::Caller(_), Ok(_)) => unreachable!("`on_reply` returns this caller"),
             (CallOwner::Task(task), result) => self.on_task_reply(now, task, result, env),
             (CallOwner::Cleanup(number), result) => self.cleanup_ended(now, number, result),
-            (CallOwner::Expiry(group), result) => self.expiry_ended(now, group, result.err()),
+            (CallOwner::Expiry(group), _) => self.expiry_ended(now, group),
             (CallOwner::Rerouted(rerouted), result) => {
                 self.on_map_read(now, rerouted, result.is_ok())
             }

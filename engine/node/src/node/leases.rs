@@ -1,13 +1,10 @@
 //! Connects the groups that this node leads to the lease log in `main` (see `crate::leases`).
 
 use super::calls::CallOwner;
-use super::tasks::is_rejected_as;
-use super::{AttemptError, Caller, MAIN, Node};
-use crate::forward::RequestError;
+use super::{Caller, MAIN, Node};
 use crate::host::Host;
 use raftwerk_core::{Span, Time};
 use raftwerk_wire::ids::GroupId;
-use raftwerk_wire::problem::ErrorKind;
 
 /// The pause between two expiry requests of a group, in which the first can take effect.
 const EXPIRY_INTERVAL: Span = Span::millis(100);
@@ -56,26 +53,9 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Handles the end of a group's request to expire shared leases. Success needs no action,
-    /// because the group reads the ended leases from the lease log.
-    pub(super) fn expiry_ended(
-        &mut self,
-        now: Time,
-        group: GroupId,
-        error: Option<RequestError<Box<AttemptError>>>,
-    ) {
-        // A `TooOld` rejection means that some member did not support the lease log, so this group
-        // has to expire its leases itself. Ignore the rejection if `main` has a lease log by now:
-        // clients may already have renewed their leases there.
-        let main = self.group(MAIN).replica.as_ref();
-        let lacks_lease_log = main.is_some_and(|main| main.store().lease_log().is_none());
-        let state = self.group(group);
-        state.next_expiry = now + EXPIRY_INTERVAL;
-        if let (Some(replica), Some(err)) = (&mut state.replica, error)
-            && lacks_lease_log
-            && is_rejected_as(&err, ErrorKind::TooOld)
-        {
-            replica.leases.expire_locally();
-        }
+    /// Handles the end of a group's request to expire shared leases. The outcome does not matter:
+    /// the group reads the ended leases from the lease log, and asks again for the others.
+    pub(super) fn expiry_ended(&mut self, now: Time, group: GroupId) {
+        self.group(group).next_expiry = now + EXPIRY_INTERVAL;
     }
 }

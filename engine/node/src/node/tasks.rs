@@ -77,9 +77,8 @@ struct Proposal {
 enum ProposalStep {
     /// Waits for a read of `main`, so that the local settings are current.
     Reading,
-    /// Waits for a migration step without effect, which is accepted only if all members run a
-    /// version that understands key migrations.
-    CheckingVersions,
+    /// Waits for a migration step without effect, which raises the format of the store.
+    RaisingFormat,
     /// Waits for the compare-and-set of the settings.
     Writing,
 }
@@ -358,11 +357,10 @@ impl<C: Caller> Node<C> {
         let has_migrations = next.migration_count > 0;
         let needs_newer_format = has_migrations && store.request_version() < IMPORT_VERSION;
         let proposal = self.proposal(task);
-        if needs_newer_format && proposal.step != ProposalStep::CheckingVersions {
-            // An older member would misread a map with migrations. So first write a migration step
-            // that has no effect (migration ID 0 is never used). The leader accepts that step only
-            // if all members support migrations, and rejects older nodes from then on.
-            proposal.step = ProposalStep::CheckingVersions;
+        if needs_newer_format && proposal.step != ProposalStep::RaisingFormat {
+            // A store with migrations needs their format, so first write a step that has no effect
+            // (migration ID 0 is never used). Saved playground runs depend on this entry.
+            proposal.step = ProposalStep::RaisingFormat;
             let step = MigrationStep::Drop { fence: false };
             return self.write(
                 CallOwner::Task(task),
@@ -392,7 +390,7 @@ impl<C: Caller> Node<C> {
     ) {
         let proposal = self.proposal(task);
         let outcome = match (proposal.step, result) {
-            (ProposalStep::Reading | ProposalStep::CheckingVersions, Ok(_)) => {
+            (ProposalStep::Reading | ProposalStep::RaisingFormat, Ok(_)) => {
                 return self.propose(now, task);
             }
             (ProposalStep::Reading, Err(err)) => Err(ChangeError::ReadFailed(err)),
@@ -449,7 +447,6 @@ fn migration_step_outcome(result: Result<Reply, RequestError<Box<AttemptError>>>
         Err(err) if is_rejected_as(&err, ErrorKind::Restoring) => {
             TaskOutcome::Applied(CommandResult::Rejected(StoreError::Importing))
         }
-        Err(err) if is_rejected_as(&err, ErrorKind::TooOld) => TaskOutcome::Unsupported,
         // The store has not finished the previous migration, which is temporary. Report a failed
         // task, which is retried, instead of the rejection, which would abort this migration.
         Ok(Some(CommandResult::Rejected(StoreError::Sealed | StoreError::Moved))) => {
@@ -468,7 +465,6 @@ pub(super) fn is_rejected_as(err: &RequestError<Box<AttemptError>>, kind: ErrorK
     match &**failure {
         AttemptError::Reported(problem) => problem.error_kind() == kind,
         AttemptError::Replied(Reply::Write(WriteOutcome::StaleMap)) => kind == ErrorKind::OldMap,
-        AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(_))) => kind == ErrorKind::TooOld,
         // The only store result that fails an attempt is the rejection during a restore
         // (`StoreError::Importing`).
         AttemptError::Replied(Reply::Write(WriteOutcome::Applied(_))) => {

@@ -160,8 +160,6 @@ pub enum TaskOutcome {
     /// The proposed map has a new range, which would start at revision 1, although `main` is
     /// already past that revision.
     MainHasHistory,
-    /// The leader rejected the write, because a member's version is unknown or too old.
-    Unsupported,
     /// The task failed, or its outcome is unknown. The node has the error.
     Failed,
     /// The store's result.

@@ -138,7 +138,6 @@ impl Placement {
             (TaskOutcome::KeysExist, _) => Err(PlacementError::Impossible(KEYS_EXIST.to_string())),
             (
                 TaskOutcome::Failed
-                | TaskOutcome::Unsupported
                 | TaskOutcome::MainHasHistory
                 | TaskOutcome::Applied(_)
                 | TaskOutcome::Chunk(_),

@@ -172,9 +172,6 @@ impl Placement {
             (MigrationStage::Copying, TaskOutcome::Chunk(chunk)) => {
                 return self.on_chunk_read(attempt, chunk);
             }
-            (MigrationStage::Receiving | MigrationStage::Sealing, TaskOutcome::Unsupported) => {
-                return conflict::unknown_version();
-            }
             // A store rejected a step. Find the conflicting key or lease, then abort.
             (
                 MigrationStage::FindingKey(_) | MigrationStage::FindingLease,

@@ -8,7 +8,7 @@ use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, Members, Outcome, Refusal, Span, Ticket, Time};
 use raftwerk_wire::client::MemberChange;
-use raftwerk_wire::ids::{NodeId, ReplicaId};
+use raftwerk_wire::ids::ReplicaId;
 use std::cmp::Reverse;
 
 /// The longest delay of a transfer. Replacing a slow or stopping leader matters more than late expiry.
@@ -137,20 +137,14 @@ impl<C> Replica<C> {
         membership.map_or_else(Members::default, |membership| membership.members.clone())
     }
 
-    /// The members after a change, if all of them can read the log.
+    /// The members after a change.
     fn members_after(
         &self,
         change: &MemberChange,
         host: &impl Host,
     ) -> Result<Members, MembershipError> {
         let current = self.current_members();
-        let target = members::apply_change(&current, change, |id| host.is_used(id))?;
-        let all = target.all().into_iter();
-        let mut new = all.filter(|id| !current.contains(*id));
-        match new.find(|id| host.is_too_old(*id)) {
-            Some(old) => Err(MembershipError::TooOld(NodeId::of_main_replica(old))),
-            None => Ok(target),
-        }
+        members::apply_change(&current, change, |id| host.is_used(id))
     }
 
     /// The default target of a leadership transfer (thesis 3.10): the connected voter with the

@@ -26,11 +26,8 @@ impl<C> Replica<C> {
             && let Some((revision, cause)) = self.compactor.next(retention, &self.store)
         {
             let entry = Request::from(Command::Compact { revision }).encode();
-            if let Some(current) = self.raft.view().membership()
-                && let Ok(entry) =
-                    host.negotiate_format(entry.into(), &current.members, &self.store)
-                && self.propose_internal(now, entry.to_vec(), Accepted::Compaction(cause), host)
-            {
+            let entry = self.with_current_format(entry.into());
+            if self.propose_internal(now, entry.to_vec(), Accepted::Compaction(cause), host) {
                 self.compaction_index = self.raft.view().last().index;
             } else {
                 self.compactor.on_rejected();

@@ -9,7 +9,7 @@ use crate::request::{Reply, WriteOutcome};
 use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Outcome, Payload, Refusal, Ticket, Time};
-use raftwerk_kv::Request;
+use raftwerk_kv::{MIGRATED_VERSION, Request};
 
 impl<C> Replica<C> {
     /// The settings revision, if this replica leads and has applied everything that is committed.
@@ -34,7 +34,7 @@ impl<C> Replica<C> {
         }
     }
 
-    /// Checks a client's write, converts it to a format that all members support, and appends it.
+    /// Checks a client's write, and appends it.
     fn propose(
         &mut self,
         now: Time,
@@ -54,12 +54,7 @@ impl<C> Replica<C> {
         if host.is_disk_full() && !will_be_forwarded && !Request::updates_shared_leases(&command) {
             return Err(WriteOutcome::NoSpace);
         }
-        let command = match view.membership() {
-            Some(membership) if is_leader => host
-                .negotiate_format(command, &membership.members, &self.store)
-                .map_err(WriteOutcome::TooOld)?,
-            _ => command,
-        };
+        let command = self.with_current_format(command);
         let revoked = Request::revoked_leases(&command);
         // The write revokes an expired lease, whose expiry already waits until an earlier
         // revocation is applied. Accepting more revocations could postpone the expiry forever.
@@ -79,6 +74,20 @@ impl<C> Replica<C> {
                 .on_revocation_proposed(lease, self.raft.view().last().index.0);
         }
         Ok(self.on_accepted(Accepted::Write, host))
+    }
+
+    /// Re-encodes a command in the current format, if the store is still in an older one.
+    ///
+    /// A store enables a format's features when it first applies a request in that format, so all
+    /// replicas change at the same log index. Converting at load would make them diverge, because
+    /// their snapshots are from different indexes.
+    ///
+    /// Nothing is negotiated. So raise this format only when the previous release reads the new one.
+    pub(super) fn with_current_format(&self, command: Payload) -> Payload {
+        if !self.options.raises_format || self.store.request_version() >= MIGRATED_VERSION {
+            return command;
+        }
+        Request::upgrade_format(&command, MIGRATED_VERSION).map_or(command, Payload::from)
     }
 
     /// Proposes an internal entry that has no caller. Returns whether it was appended.

@@ -8,7 +8,7 @@
 //! The search can then miss only a copy whose migration switches owners after that request. Such a
 //! copy needs no renewal, because its TTL starts to count down only after the switch.
 
-use super::{MigrationPhase, RangeMap};
+use super::RangeMap;
 use crate::ids::GroupId;
 use raftwerk_kv::{Lease, SharedLease};
 
@@ -141,25 +141,12 @@ impl CopySearch {
                 self.groups.contains(&migration.source) || self.groups.contains(&migration.target)
             })
     }
-
-    /// Whether a queried group may have responded too early to renew its copy of the lease.
-    ///
-    /// The target of a key migration becomes the keys' owner in the range map first, and activates
-    /// the migrated keys and leases only afterward. A renewal in between misses the target's copy.
-    #[must_use]
-    pub fn awaits_activation(&self, map: &RangeMap) -> bool {
-        self.is_lease_shared()
-            && map.migration.as_ref().is_some_and(|migration| {
-                migration.phase == MigrationPhase::Switched
-                    && self.groups.contains(&migration.target)
-            })
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ranges::{KeyMigration, KeyRange, MAIN_GROUP};
+    use crate::ranges::{KeyMigration, KeyRange, MAIN_GROUP, MigrationPhase};
     use raftwerk_kv::Copies;
 
     /// `main` (group 0) owns the keys below "b", group 1 owns `b..c`, and group 2 owns `c..`.
@@ -293,12 +280,12 @@ mod tests {
         // The search has queried groups 0, 1 and 2. Group 2 is the target, and owns the keys by
         // now.
         let map = migrating(GroupId(1), GroupId(2), MigrationPhase::Switched);
-        assert!(search.awaits_activation(&map) && search.overlaps_migration(&map));
+        assert!(search.overlaps_migration(&map));
         // The search has queried only the source, group 2.
         let map = migrating(GroupId(2), GroupId(3), MigrationPhase::Copying);
-        assert!(!search.awaits_activation(&map) && search.overlaps_migration(&map));
+        assert!(search.overlaps_migration(&map));
         // The search has queried neither the source nor the target.
         let map = migrating(GroupId(3), GroupId(4), MigrationPhase::Switched);
-        assert!(!search.awaits_activation(&map) && !search.overlaps_migration(&map));
+        assert!(!search.overlaps_migration(&map));
     }
 }

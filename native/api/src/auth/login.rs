@@ -242,12 +242,7 @@ impl Authenticator {
     /// # Errors
     /// As for [`Authenticator::token`].
     pub(crate) fn proxy_token(access: &Access, caller: &Caller) -> Result<String, AccessError> {
-        token(
-            access,
-            caller,
-            node_token_expiry(),
-            Purpose::Proxy,
-        )
+        token(access, caller, node_token_expiry(), Purpose::Proxy)
     }
 
     async fn check_password(

@@ -4,7 +4,6 @@ use raftwerk_core::{BadMembers, Refusal};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::ReplicaRequest;
-use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 
 /// The kind of a request, which determines what an unknown outcome means for the client.
@@ -38,15 +37,6 @@ impl RequestKind {
     pub fn unreadable(self) -> ApiError {
         self.outcome_unknown("cannot decode the leader's response")
     }
-}
-
-/// A member cannot read the request's format.
-pub fn too_old(member: NodeId) -> ApiError {
-    let message = format!(
-        "node {member} runs a version that does not support this request. Nothing was done: \
-         upgrade it first"
-    );
-    ApiError::new(ErrorKind::TooOld, message)
 }
 
 /// The state that authorized a request may be outdated. The service repeats the request.

@@ -15,7 +15,7 @@ use crate::service::ranges::Ranges;
 use futures_util::future::join_all;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::comparison::{COMPARISON_LEVEL, GroupMember};
+use raftwerk_node::comparison::GroupMember;
 use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::health::HealthProblem;
@@ -99,7 +99,8 @@ async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
         sleep(STEP_DOWN_INTERVAL).await;
         let settings = node.settings();
         for group in local_groups(groups) {
-            let Some(diverged_ids) = settings.diverged
+            let Some(diverged_ids) = settings
+                .diverged
                 .get(&group.number())
                 .map(|record| &record.replicas)
             else {
@@ -213,11 +214,9 @@ impl Round<'_> {
             let host = node.peers.groups.node_of(number, member.id);
             (member.id, host)
         });
-        let replicas = Vec::from_iter(located.filter(|(_, host)| {
-            // Older versions cannot compute a digest.
-            let is_upgraded = node.peers.levels.of(*host) >= Some(COMPARISON_LEVEL);
-            *host == node.id || (is_upgraded && node.is_connected_to(*host))
-        }));
+        let replicas = Vec::from_iter(
+            located.filter(|(_, host)| *host == node.id || node.is_connected_to(*host)),
+        );
         // The digests, by replica ID, of the attempt that got the most responses.
         let mut best_digests = BTreeMap::new();
         for lead_time in LEAD_TIMES {

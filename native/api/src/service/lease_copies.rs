@@ -3,8 +3,7 @@
 //!
 //! The *lease log* (`raftwerk_kv::LeaseLog`) is a table in the store of `main` that records the
 //! renewals and the end of each shared lease. It decides whether the lease is alive. A request
-//! visits the copies only to check permissions, and to delete their keys before the response. While
-//! a member runs a version without the lease log, every copy is updated directly.
+//! visits the copies only to check permissions, and to delete their keys before the response.
 //!
 //! A lease that has lost a copy cannot be renewed. Its other copies expire by TTL, because its
 //! holder may rely on their keys until then.

@@ -38,9 +38,7 @@ impl Iteration<'_> {
                 self.driver.metrics.corrupt.inc();
                 error!("rejected a write that was corrupted in this host's memory");
             }
-            Reply::Write(
-                WriteOutcome::Rejected(_) | WriteOutcome::NoSpace | WriteOutcome::TooOld(_),
-            ) => {
+            Reply::Write(WriteOutcome::Rejected(_) | WriteOutcome::NoSpace) => {
                 self.driver.metrics.rejected.inc();
                 self.driver.metrics.failed_proposals.inc();
             }

@@ -123,8 +123,6 @@ impl GroupDriver {
         let mut replica = Replica::new(raft, store, options);
         if group == MAIN {
             replica.track_settings();
-            // Nodes whose version is too old to load this store must not join the cluster.
-            peers.levels.on_snapshot_loaded(replica.store());
         } else {
             // Register the replica, so that messages and requests for its group reach it.
             peers

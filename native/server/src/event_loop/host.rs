@@ -7,8 +7,8 @@ use crate::limits::KEYS_PER_ITERATION;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::watches::Watches;
-use raftwerk_core::{Members, Payload, Raft, Ticket};
-use raftwerk_kv::{CommandResult, DecodedEntry, IMPORT_VERSION, Request, SETTINGS_VERSION, Store};
+use raftwerk_core::{Payload, Raft, Ticket};
+use raftwerk_kv::{CommandResult, DecodedEntry, Store};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 
 use raftwerk_disk::wal::MAIN;
@@ -104,37 +104,6 @@ impl Host for ServerHost {
     /// Whether a current or former member has had this node ID.
     fn is_used(&self, id: NodeId) -> bool {
         self.peers.roster.used_ids().contains(id.0)
-    }
-
-    /// Whether the node runs a Raftwerk version that cannot read the entries in the log.
-    fn is_too_old(&self, node: ReplicaId) -> bool {
-        self.peers.levels.is_too_old(node)
-    }
-
-    /// Encodes a command in a format that all its future readers support. During a rolling upgrade
-    /// there may be no such format. The error is then the ID of the node with the oldest version.
-    fn negotiate_format(
-        &mut self,
-        command: Payload,
-        members: &Members,
-        store: &Store,
-    ) -> Result<Payload, NodeId> {
-        let store_format = store.request_version();
-        // Formats are numbered. A cluster can have ranges only if all its nodes support the formats
-        // up to `SETTINGS_VERSION`, so only a higher format can be a problem for a range.
-        let has_newer_format = Request::version_of(&command) > SETTINGS_VERSION;
-        // A store enables a format's features when it first applies a command in that format. To
-        // bring that about, `encode_for_members` may raise the command's format: to 6
-        // (`IMPORT_VERSION`) for any command, and to 7 for a compaction.
-        let may_get_newer_format =
-            store_format < IMPORT_VERSION || Request::is_compaction(&command);
-        let levels = &self.peers.levels;
-        if self.group != MAIN && (has_newer_format || may_get_newer_format) {
-            // A range's replicas can move to any node, so all nodes must support the format.
-            let all_nodes = self.peers.nodes();
-            return levels.encode_for_members(command, &all_nodes, store_format);
-        }
-        levels.encode_for_members(command, members, store_format)
     }
 
     /// Whether the entry can be applied now. If its command touches too many keys for the event

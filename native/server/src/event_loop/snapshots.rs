@@ -80,8 +80,6 @@ impl Iteration<'_> {
     /// Replaces the store with a snapshot that is now durable on disk.
     pub(super) fn install(&mut self, now: Time, last: LogId, store: Store) {
         if self.is_main() {
-            // Nodes whose version is too old to load this store must not join the cluster.
-            self.peers.levels.on_snapshot_loaded(&store);
             // The snapshot may skip membership changes, so ask the other members again which node
             // IDs have been used.
             self.peers.roster.reset_id_reports();

@@ -14,7 +14,7 @@
 //! | `operations` | what the operator does                                    |
 //! | `neighbors`  | legitimate second clusters, restores and recoveries       |
 //! | `turnover`   | enough members come and go to fill the nodes' tables      |
-//! | `modes`      | `--expect`, `--initial-cluster` and mixed versions        |
+//! | `modes`      | `--expect` and `--initial-cluster`                        |
 //! | `properties` | what must hold meanwhile                                  |
 
 mod host;
@@ -100,8 +100,6 @@ struct Site {
     has_superseded: bool,
     /// The first disk of each node of the first cluster.
     first_disks: BTreeMap<NodeId, u64>,
-    /// The highest feature level that was proposed.
-    highest_level: u8,
     next_port: usize,
     /// All hosts have just moved to addresses that no node knows.
     has_moved: bool,
@@ -146,7 +144,6 @@ impl Site {
             deliberate: BTreeSet::new(),
             has_superseded: false,
             first_disks: BTreeMap::new(),
-            highest_level: 0,
             next_port: FIRST_SPARE_PORT,
             has_moved: false,
             history: Vec::new(),

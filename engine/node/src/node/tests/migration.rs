@@ -2,7 +2,7 @@
 
 use super::*;
 use raftwerk_kv::{LeaseStep, Operation, Put, SharedLease, Transaction};
-use raftwerk_wire::ids::{GroupId, NodeId};
+use raftwerk_wire::ids::GroupId;
 
 /// Adds range `r` (group 1), which takes all keys from `m` on out of `main`.
 fn add_range() -> RangeChange {
@@ -149,46 +149,6 @@ fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
             );
         }
     }
-}
-
-/// `main` renews and ends shared leases in its lease log, but only once all members support that.
-/// Until then it rejects an expiry as `TooOld`, and a range expires its copy of the lease itself.
-/// Here such a rejection is delayed until after the upgrade, when a client has already renewed the
-/// lease in `main`.
-#[test]
-fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
-    let mut cluster = Cluster::with_lease_of_seconds(2);
-    cluster.change_ranges(0, add_range());
-    let lease = cluster.shared_lease().unwrap();
-    let node_index = cluster.leader_of(GroupId(1)).unwrap();
-    assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
-    cluster.run_for_millis(10);
-    // The range's leader finds its copy overdue, and has not read the renewal yet.
-    let replica = cluster.nodes[node_index].groups[1]
-        .replica
-        .as_mut()
-        .unwrap();
-    // At `Time::NEVER`, every deadline has passed.
-    let mut expired = replica.leases.pop_expired(Time::NEVER);
-    let store = replica.store().clone();
-    replica.leases.defer_shared_to_main(&mut expired, &store);
-    // A delayed "too old" rejection arrives. It must not make the range expire the lease locally.
-    let too_old = AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(NodeId(3))));
-    cluster.nodes[node_index].expiry_ended(
-        cluster.now,
-        GroupId(1),
-        Some(RequestError::Failed(too_old.into())),
-    );
-    let replica = cluster.nodes[node_index].groups[1]
-        .replica
-        .as_mut()
-        .unwrap();
-    // `expired` ends up with the leases that the range would revoke itself. There must be none, and
-    // the range must still be asking `main` to end the shared lease.
-    let mut expired = replica.leases.pop_expired(Time::NEVER);
-    replica.leases.defer_shared_to_main(&mut expired, &store);
-    assert!(expired.is_empty(), "only `main` may end it");
-    assert!(replica.leases.shared_expiry(&store).is_some());
 }
 
 /// Lease 7 ends after `main` has begun to migrate one of its keys, but before range 1 has received

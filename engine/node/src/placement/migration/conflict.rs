@@ -116,14 +116,6 @@ fn first_key(result: &OperationResult) -> Option<String> {
     Some(key.chars().take(MAX_KEY_CHARS).collect())
 }
 
-/// Aborts a migration whose first step a leader has rejected (see `Levels::negotiate_format`).
-pub(super) fn unknown_version() -> NextAction {
-    let reason = "a member has never connected to the leader, so its version is unknown, and the \
-                  history of other keys could not be kept; find it with `raftwerk status`, start or \
-                  remove it, and try again";
-    abort(reason.into())
-}
-
 fn abort(reason: String) -> NextAction {
     NextAction::RecordInMap(MigrationEvent::Abort(reason.into()))
 }

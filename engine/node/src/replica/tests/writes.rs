@@ -94,3 +94,19 @@ fn full_disk_rejects_only_local_writes() {
     harness.host.full = false;
     assert!(is_applied(&harness.call(put())));
 }
+
+#[test]
+fn first_write_raises_the_store_to_the_current_format() {
+    for (raises_format, expected) in [(true, raftwerk_kv::MIGRATED_VERSION), (false, 0)] {
+        let mut harness = Harness::leading(ReplicaOptions {
+            raises_format,
+            ..ReplicaOptions::default()
+        });
+        assert_eq!(harness.replica.store().request_version(), 0);
+        assert!(is_applied(&harness.call(put())));
+        assert_eq!(harness.replica.store().request_version(), expected);
+        // Later writes are not encoded a second time.
+        let next = encoded(Command::put("y", "2"));
+        assert_eq!(harness.replica.with_current_format(next.clone()), next);
+    }
+}

@@ -13,7 +13,7 @@ use raftwerk_node::node::{self, Call, Input, Recipient, ReplicaOutput, ReplicaWo
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as runtime, Accepted, Host, ReadError, Replica};
 use raftwerk_node::{ReadSubject, ReplicaRequest, RequestState, WriteOutcome};
-use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
@@ -88,23 +88,6 @@ impl Host for CheckedHost<'_> {
 
     fn is_disk_full(&self) -> bool {
         self.disk_full
-    }
-
-    fn negotiate_format(
-        &mut self,
-        command: Payload,
-        _: &raftwerk_core::Members,
-        _: &Store,
-    ) -> Result<Payload, NodeId> {
-        use raftwerk_kv::{MIGRATED_VERSION, Request};
-        // The real server upgrades the commands of a key migration to the newest format. Do so only
-        // in runs with the server's options. Other runs keep the old format, because runs that were
-        // saved in the web UI depend on it.
-        let has_server_options = self.host_state.is_some();
-        if !has_server_options || !Request::is_migration(&command) {
-            return Ok(command);
-        }
-        Ok(Request::upgrade_format(&command, MIGRATED_VERSION).map_or(command, Payload::from))
     }
 
     /// The core has accepted a request and identifies it by `ticket`. The checks verify that it
@@ -385,10 +368,7 @@ fn write_reply(outcome: WriteOutcome) -> ReplyBody {
         },
         WriteOutcome::Rejected(reason) => ReplyBody::Refused(reason),
         WriteOutcome::NoSpace => ReplyBody::Refused(Refusal::Overloaded),
-        WriteOutcome::Lost
-        | WriteOutcome::Corrupt
-        | WriteOutcome::TooOld(_)
-        | WriteOutcome::Unauthorized => ReplyBody::Lost,
+        WriteOutcome::Lost | WriteOutcome::Corrupt | WriteOutcome::Unauthorized => ReplyBody::Lost,
         WriteOutcome::StaleMap => ReplyBody::StaleMap,
         WriteOutcome::Unknown => ReplyBody::Unknown,
     }

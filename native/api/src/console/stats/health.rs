@@ -72,7 +72,9 @@ pub fn assess_nodes(
     }
     // Add the problems that the nodes report themselves. Skip their reports of broken links and of
     // a missing leader, because the cluster-wide checks above cover both.
-    let reported = responding.iter().flat_map(|stats| stats.node.problems.clone());
+    let reported = responding
+        .iter()
+        .flat_map(|stats| stats.node.problems.clone());
     problems.extend(
         reported.filter(|problem| ![PEER_UNREACHABLE, "no_leader"].contains(&&*problem.kind)),
     );

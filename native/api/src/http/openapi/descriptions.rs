@@ -104,8 +104,7 @@ keys that the user can read.
 - `show=size` lists nothing, and reports `size`.
 - A search scans up to 32 MiB per range, so even an empty page can have a `next` cursor.
 - A node runs two scans at a time. A request that is queued for 30 seconds returns 503.
-- Ranges without a local replica are read from their leader. If its version lacks this route, the
-  response is 409 `too_old`.";
+- Ranges without a local replica are read from their leader.";
 
 const VERSIONS: &str = "\
 Deletions appear as entries with `deleted`. History ends at the `compacted` revision. Concurrency

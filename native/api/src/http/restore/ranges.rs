@@ -20,10 +20,7 @@ use raftwerk_wire::ranges::RangeChange;
 /// Checks that the cluster has no keys and no ranges outside the backup, then adds the missing
 /// ranges.
 ///
-/// Each store would itself reject a restore while it has keys, but only after the restore's first
-/// log entry. That entry raises the cluster's feature level, which locks out older versions.
-/// Failing here avoids that, and lets the client fall back to writing the keys one by one, even
-/// while an older member is present.
+/// Each store would itself reject a restore while it has keys, but the added ranges would remain.
 pub async fn prepare(
     groups: &GroupRouter,
     ranges: &Ranges,
@@ -50,9 +47,8 @@ pub async fn prepare(
             "the cluster has keys, or ranges that are not in the backup. Nothing was done";
         return Err(ApiError::new(ErrorKind::NotEmpty, message));
     }
-    if saved.len() > existing.len() {
-        // Use an abort as a probe: like every restore step, it fails if any member's version is too
-        // old. Find that out now, because the ranges added below would remain after a failure.
+    if saved.len() > existing.len() && main.is_importing() {
+        // No range can be added during the import that an interrupted restore has left behind.
         abort_in(&groups.main).await?;
     }
     for range in saved {
@@ -212,7 +208,7 @@ impl Operation for Recover<'_> {
             let message = format!("{reason}. Nothing was changed");
             ApiError::new(ErrorKind::NotPossible, message)
         };
-        let main_store = groups.main.linearizable_store().await?;
+        groups.main.fetch_latest_settings().await?;
         let view = ranges.view().await?;
         let range = view.map.group(group.number());
         let range = range.ok_or_else(|| {
@@ -231,12 +227,6 @@ impl Operation for Recover<'_> {
         let next_map = view
             .recover(range)
             .map_err(|err| impossible(&err.to_string()))?;
-        if !main_store.is_importing() {
-            // Older versions would misread the new range map, so they must be kept out of the
-            // cluster. Writing any restore step to the log raises the minimum version for members.
-            // Use an abort, which changes nothing else while no import is running.
-            abort_in(&groups.main).await?;
-        }
         ranges.propose(next_map).await
     }
 }

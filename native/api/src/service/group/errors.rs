@@ -1,7 +1,7 @@
 //! Converts call failures to API errors.
 
 use super::GroupHandle;
-use crate::forwarding::errors::{RequestKind, rejection_error, stale_settings, too_old};
+use crate::forwarding::errors::{RequestKind, rejection_error, stale_settings};
 use crate::service::errors::rejected;
 use crate::service::groups::old_map;
 use raftwerk_core::Refusal;
@@ -93,7 +93,6 @@ impl GroupHandle {
                     self.node.id
                 ),
             ),
-            WriteOutcome::TooOld(member) => too_old(member),
             WriteOutcome::StaleMap => old_map(),
             // The leader could not verify that the caller may write the keys of a lease. That is
             // not a final denial: after this error, `with_lease_guard` or the service checks again.

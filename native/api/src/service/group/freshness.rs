@@ -7,9 +7,7 @@ use crate::limits::REQUEST_TIMEOUT;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Request, Store};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::{
-    Caller, LEASE_GUARD_LEVEL, LeaseGuard, ServedRead, permissions_changed,
-};
+use raftwerk_node::access::{Caller, LeaseGuard, ServedRead, permissions_changed};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
@@ -218,16 +216,6 @@ impl GroupHandle {
         // function.
         if !self.has_local_replica() {
             return attempt().await;
-        }
-        let leader = self.leader.borrow().leader;
-        let may_run_old_version = |node| {
-            let level = self.node.peers.levels.of(node);
-            level.is_none_or(|level| level < LEASE_GUARD_LEVEL)
-        };
-        // A leader of an older version checks only the entries that it has applied, and may be far
-        // behind after an election. So check here first, with a linearizable read.
-        if leader.is_some_and(may_run_old_version) && !self.node.is_root(origin.caller) {
-            self.check_leases(origin).await?;
         }
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {

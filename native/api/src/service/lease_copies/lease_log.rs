@@ -9,12 +9,10 @@ use raftwerk_kv::{Command, CommandResult, LeaseStep, SharedLease};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::{Caller, LeaseTicket};
-use raftwerk_wire::problem::ErrorKind;
 
 impl GroupRouter {
     /// Records a renewal or revocation in the lease log, the table in `main` that decides whether a
-    /// lease with copies in several groups is alive. Returns whether the lease was alive, or `None`
-    /// if a member's version is too old for the lease log.
+    /// lease with copies in several groups is alive. Returns whether the lease was alive.
     ///
     /// The caller's permissions must have been checked already. `caller` serves only to reject an
     /// anonymous request if authentication has been enabled since that check.
@@ -23,7 +21,7 @@ impl GroupRouter {
         caller: &Caller,
         step: LeaseStep,
         lease: SharedLease,
-    ) -> Result<Option<bool>, ApiError> {
+    ) -> Result<bool, ApiError> {
         let entry = shared_lease_entry(step, lease);
         lease_log_result(Box::pin(self.main.write_despite_alarms(as_user(caller), entry)).await)
     }
@@ -34,7 +32,7 @@ impl GroupRouter {
         &self,
         ticket: &LeaseTicket,
         lease: SharedLease,
-    ) -> Result<Option<bool>, ApiError> {
+    ) -> Result<bool, ApiError> {
         let origin = RequestContext {
             ticket: Some(ticket),
             ..RequestContext::NODE
@@ -49,21 +47,12 @@ impl GroupRouter {
             .write_command(origin, &command, entry, TrafficClass::Small);
         lease_log_result(write.await)
     }
-
-    /// Whether the lease log has a record of the lease, according to a stale read of `main`.
-    pub(super) async fn is_in_lease_log(&self, lease: SharedLease) -> bool {
-        let main = self.main.try_stale_store().await;
-        main.is_some_and(|main| main.lease_log().is_some_and(|log| log.contains(lease)))
-    }
 }
 
-/// Interprets the result of recording a renewal or revocation in `main`: whether the lease was
-/// alive, or `None` if a member's version is too old for such an entry.
-fn lease_log_result(applied: Result<AppliedWrite, ApiError>) -> Result<Option<bool>, ApiError> {
-    match applied.map(|applied| applied.result) {
-        Ok(CommandResult::Compared { succeeded, .. }) => Ok(Some(succeeded)),
-        Ok(_) => Err(ApiError::unexpected_result()),
-        Err(error) if error.kind() == ErrorKind::TooOld => Ok(None),
-        Err(error) => Err(error),
+/// Interprets the result of recording a renewal or revocation in `main`: whether the lease was alive.
+fn lease_log_result(applied: Result<AppliedWrite, ApiError>) -> Result<bool, ApiError> {
+    match applied?.result {
+        CommandResult::Compared { succeeded, .. } => Ok(succeeded),
+        _ => Err(ApiError::unexpected_result()),
     }
 }

@@ -8,10 +8,10 @@ use crate::service::groups::{GroupRouter, old_map};
 use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::Payload;
-use raftwerk_kv::{Command, CommandResult, LeaseStep, Request, SharedLease};
+use raftwerk_kv::{Command, CommandResult, LeaseStep, Request};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
-use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, TicketStep};
+use raftwerk_node::access::{Caller, TicketStep};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
@@ -53,26 +53,22 @@ impl GroupRouter {
         caller: &Caller,
         id: i64,
     ) -> Result<Option<Revoked>, ApiError> {
-        let find = |scope| async move {
-            let (search, map) = self
-                .search(group, as_user(caller), ReadQuery::LeaseToChange(id), scope)
-                .await?;
-            // Keys are read-only while they migrate, so they could not be deleted before the
-            // response. Retry after the migration.
-            if search.overlaps_migration(&map) {
-                return Err(old_map());
-            }
-            Ok((search, map))
-        };
         // An unavailable group's copy may have keys that the caller must not delete. So only root,
         // who may delete any key, can skip such a group.
         let is_root = self.node.is_root(caller);
-        let (mut search, mut map) = find(if is_root {
+        let scope = if is_root {
             ROOT_REVOCATION_SCOPE
         } else {
             SearchScope::All
-        })
-        .await?;
+        };
+        let (mut search, mut map) = self
+            .search(group, as_user(caller), ReadQuery::LeaseToChange(id), scope)
+            .await?;
+        // Keys are read-only while they migrate, so they could not be deleted before the response.
+        // Retry after the migration.
+        if search.overlaps_migration(&map) {
+            return Err(old_map());
+        }
         // If no copy was found, the lease has just ended. `old_map` causes a retry, which reports
         // that.
         let lease = search.lease().ok_or_else(old_map)?;
@@ -81,7 +77,6 @@ impl GroupRouter {
         // alarms now, while nothing has changed.
         group.check_alarms(&release_entry).await?;
         // Record the revocation in `main`, whose lease log decides whether the lease is alive.
-        // `was_alive` is `None` if a member's version is too old for the lease log.
         //
         // A user other than root may delete only some keys, so no key may be attached between the
         // permission check and the revocation. That user therefore reserves the lease with a ticket
@@ -100,15 +95,10 @@ impl GroupRouter {
             Box::pin(self.log_revocation(&ticket.with_step(TicketStep::Revoke { term }), lease))
                 .await?
         };
-        if let Some(was_alive) = was_alive {
-            let revoked = self
-                .delete_ended_copies(&search, &map, release_entry)
-                .await?;
-            return Ok(was_alive.then_some(revoked));
-        }
-        // A member is too old for the lease log, so delete every copy directly.
-        (search, map) = find(SearchScope::All).await?;
-        Box::pin(self.revoke_without_lease_log(&search, &map, caller, lease)).await
+        let revoked = self
+            .delete_ended_copies(&search, &map, release_entry)
+            .await?;
+        Ok(was_alive.then_some(revoked))
     }
 
     /// Deletes the copies of a lease whose end `main` has recorded, by writing `release_entry` in
@@ -141,80 +131,6 @@ impl GroupRouter {
         }
         Ok(last_result?.revoked)
     }
-
-    /// Revokes a shared lease while a member is too old for the lease log, in which `main` normally
-    /// records the end. This deletes each copy with the caller's permissions. Afterwards it tries
-    /// the lease log again, in case that member has been upgraded meanwhile.
-    async fn revoke_without_lease_log(
-        &self,
-        search: &CopySearch,
-        map: &RangeMap,
-        caller: &Caller,
-        lease: SharedLease,
-    ) -> Result<Option<Revoked>, ApiError> {
-        // Delete the copy in the client's group last, because a retry needs it to find the others.
-        let mut last_released = None;
-        for number in search.found().iter().rev() {
-            let group = self.group_by_number(map, *number);
-            match Box::pin(self.release_copy(&group, caller, lease)).await {
-                Ok(released) => last_released = Some(released),
-                // No copy has been deleted yet, so the error can be returned as it is.
-                Err(error) if last_released.is_none() => return Err(error),
-                Err(error) => return Err(partly_revoked(&error)),
-            }
-            group.catch_up().await;
-        }
-        // Errors of the kind `old_map` make the service retry the whole request.
-        let Deletion { existed, revoked } = last_released.ok_or_else(old_map)?;
-        let log_revocation = async {
-            // A migration may have made another copy, whose keys nobody has checked.
-            self.main.fetch_latest_settings().await?;
-            let settings = self.node.settings();
-            if search.overlaps_migration(&settings.ranges)
-                || settings.ranges.migration_count != map.migration_count
-            {
-                return Err(old_map());
-            }
-            // The copies are gone, so the end is logged even if the caller has lost access.
-            self.write_lease_log(RequestContext::NODE.caller, LeaseStep::Revoke, lease)
-                .await
-        };
-        let was_alive_in_log = log_revocation
-            .await
-            .map_err(|error| partly_revoked(&error))?;
-        // `None` means that a member is still too old for the lease log. The lease then counts as
-        // alive if the client's group had its copy.
-        Ok(was_alive_in_log.unwrap_or(existed).then_some(revoked))
-    }
-
-    /// Deletes one group's copy of a lease.
-    async fn release_copy(
-        &self,
-        group: &GroupHandle,
-        caller: &Caller,
-        lease: SharedLease,
-    ) -> Result<Deletion, ApiError> {
-        // A leader that runs a version before `LEASE_GUARD_LEVEL` cannot check a user's permission
-        // for the keys of a lease. It accepts this command only on behalf of a node.
-        let leader = group.leader.borrow().leader;
-        let level = leader.and_then(|leader| self.node.peers.levels.of(leader));
-        let origin = match level {
-            Some(..LEASE_GUARD_LEVEL) => RequestContext::NODE,
-            _ => as_user(caller),
-        };
-        let release = Command::SharedLeases {
-            step: LeaseStep::Release,
-            leases: vec![lease],
-        };
-        match write_revocation(group, origin, &release).await {
-            // A member of the group is too old for the `Release` command, so use a plain
-            // revocation.
-            Err(error) if error.kind() == ErrorKind::TooOld => {
-                write_revocation(group, origin, &revoke_command(lease.id)).await
-            }
-            result => result,
-        }
-    }
 }
 
 fn revoke_command(lease: i64) -> Command {
@@ -239,17 +155,6 @@ async fn write_revocation(
     revocation_result(
         &Box::pin(group.write_command(origin, command, entry, TrafficClass::Small)).await?,
     )
-}
-
-/// The error for a revocation that fails after it has deleted some copies of the lease. Unlike
-/// `cause`, it must not tell the client that nothing was done.
-fn partly_revoked(cause: &ApiError) -> ApiError {
-    let message = format!(
-        "the lease may have been revoked in only some of its ranges ({}). It cannot be renewed, \
-         and any remaining keys expire with its TTL",
-        cause.problem().kind
-    );
-    ApiError::new(ErrorKind::OutcomeUnknown, message)
 }
 
 fn revocation_result(applied: &AppliedWrite) -> Result<Deletion, ApiError> {

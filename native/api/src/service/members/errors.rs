@@ -94,13 +94,6 @@ pub fn rejection_error(error: MembershipError) -> ApiError {
                 format_nodes(&unreachable)
             ),
         ),
-        MembershipError::TooOld(id) => (
-            ErrorKind::TooOld,
-            format!(
-                "node {id} runs an older version of raftwerk that cannot read the log; upgrade it \
-                 to match the other nodes"
-            ),
-        ),
         MembershipError::Pending(change) => (
             ErrorKind::ChangePending,
             format!("another membership change is in progress: {change}"),

@@ -251,8 +251,6 @@ impl Reservations {
 /// Whether the cluster cannot change its settings at all. It must still be able to add a member, whose URL
 /// is then checked but not reserved.
 fn rejects_settings(main: &GroupHandle, err: &ApiError) -> bool {
-    matches!(
-        err.kind(),
-        ErrorKind::TooOld | ErrorKind::TooLarge | ErrorKind::NoSpace
-    ) || main.local().inbox.progress().is_disk_full()
+    matches!(err.kind(), ErrorKind::TooLarge | ErrorKind::NoSpace)
+        || main.local().inbox.progress().is_disk_full()
 }

@@ -70,11 +70,7 @@ pub async fn plan(ranges: &Ranges, change: &RangeChange) -> Result<Option<Migrat
     let Some(mut migration) = ranges.view().await?.plan(change).map_err(impossible)? else {
         return Ok(None);
     };
-    migration.size = match checked_size(ranges, &migration).await {
-        // A node of an older version cannot measure its keys, so the plan has no size.
-        Err(error) if error.kind() == ErrorKind::TooOld => None,
-        size => Some(size?),
-    };
+    migration.size = Some(checked_size(ranges, &migration).await?);
     Ok(Some(migration))
 }
 

@@ -9,11 +9,10 @@ use raftwerk_node::admission::joining::{
     Assignment, Discovery, DiscoveryRound, JoinDecision, JoinState, check_id, is_committed,
 };
 use raftwerk_node::admission::{
-    CLUSTER_NOT_FOUND, Exclusion, Levels, Locations, MoveCheck, MoveVerdict, PeerDiskIds, REMOVED,
+    CLUSTER_NOT_FOUND, Exclusion, Locations, MoveCheck, MoveVerdict, PeerDiskIds, REMOVED,
     StartFlags, StartMode, StartPlan, UsedIds, Verdicts, dated_cluster_id, initial_log,
 };
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::newer::LEVEL;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -90,19 +89,12 @@ pub struct Directory {
     pub used_ids: UsedIds,
     pub reporters: Vec<NodeId>,
     pub verdicts: Verdicts,
-    pub peer_levels: BTreeMap<NodeId, u8>,
-    /// The highest feature level in the log.
-    pub log_level: u8,
     pub is_removed: bool,
 }
 
 impl Directory {
     pub fn stored_urls(&self) -> Vec<String> {
         self.addresses.values().cloned().collect()
-    }
-
-    pub fn levels(&self, id: NodeId, level: u8) -> Levels {
-        Levels::new(id, level, self.peer_levels.clone(), self.log_level)
     }
 
     fn archive(&mut self, token: u64) {
@@ -148,8 +140,6 @@ pub enum Process {
 pub struct Host {
     pub url: String,
     pub usual_command: Command,
-    /// The feature level of its binary.
-    pub level: u8,
     /// The command of the latest start.
     pub command: Command,
     /// A running node holds the directory instead.
@@ -173,7 +163,6 @@ impl Host {
         Host {
             url,
             usual_command,
-            level: LEVEL,
             ..Host::default()
         }
     }

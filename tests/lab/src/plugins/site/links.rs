@@ -150,7 +150,6 @@ impl Server {
         for peer in Vec::from_iter(self.links.ids()) {
             let before = self.links.connection(peer);
             let after = match before {
-                Some(_) if self.versions.levels.check(peer).is_err() => None,
                 Some(process) => self.ping(site, process),
                 None if now >= self.links.link(peer).next_attempt => self.dial(site, peer),
                 None => None,
@@ -197,10 +196,6 @@ impl Server {
         let result = self.handshake(now, peer, acceptor, &introduction);
         let link = self.links.link(peer);
         if let Err(err) = result {
-            site.counters.add(
-                "site.old_peers_rejected",
-                matches!(err, HandshakeError::TooOld { .. }).into(),
-            );
             if url == link.address.known {
                 link.next_attempt = now + err.rejection().retry_delay();
             }
@@ -223,12 +218,7 @@ impl Server {
     ) -> Result<(), HandshakeError> {
         let id = self.hello.node;
         acceptor
-            .validate(
-                now,
-                &self.hello_to(peer),
-                self.versions.own,
-                Some(introduction),
-            )
+            .validate(now, &self.hello_to(peer), Some(introduction))
             .inspect_err(|err| {
                 if err.rejection() == Rejection::DataLost {
                     self.node.handle(now, Input::DataLossReported(peer, false));
@@ -254,7 +244,7 @@ impl Server {
             last_ping: now,
         };
         acceptor.links.incoming.insert(id, incoming);
-        self.validate(now, &acceptor.hello_to(id), acceptor.versions.own, None)
+        self.validate(now, &acceptor.hello_to(id), None)
             .inspect_err(|err| {
                 if err.rejection() == Rejection::DataLost {
                     acceptor
@@ -275,7 +265,6 @@ impl Server {
         &mut self,
         now: Time,
         theirs: &PeerHello,
-        level: u8,
         introduction: Option<&Introduction>,
     ) -> Result<(), HandshakeError> {
         let url = check_handshake(&self.hello, theirs)?;
@@ -302,9 +291,7 @@ impl Server {
         if let Some(address) = self.add_peer(theirs.node, &theirs.url) {
             address.set_advertised(&url);
         }
-        self.dir.peer_levels.insert(theirs.node, level);
-        self.versions.levels.record_peer(theirs.node, level);
-        self.versions.levels.check(theirs.node)
+        Ok(())
     }
 
     /// Exchanges introductions with a host. Returns the node that would read this one's hello next.

@@ -1,4 +1,4 @@
-//! Clusters that start with `--expect` or `--initial-cluster`. The latter also mix versions.
+//! Clusters that start with `--expect` or `--initial-cluster`.
 
 use super::host::{Command, Host};
 use super::operations::{ONLY_OUTAGES, ONLY_OUTAGES_AND_DISKS};
@@ -6,13 +6,11 @@ use super::server::{Caller, Server};
 use super::{Site, url};
 use crate::runner::CheckError;
 use raftwerk_core::{ClusterId, Span};
-use raftwerk_kv::IMPORT_VERSION;
 use raftwerk_node::admission::joining::Assignment;
 use raftwerk_node::node::{Call, Input, MAIN};
 use raftwerk_node::{AdminRequest, ReplicaRequest};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::newer::LEVEL;
 
 /// `--cluster`.
 pub const NAMED_CLUSTER: ClusterId = ClusterId(7);
@@ -23,9 +21,6 @@ pub const INITIAL_MEMBERS: usize = 3;
 /// The host that joins the initial members, and its `--id`.
 const JOINER: usize = INITIAL_MEMBERS;
 const JOINER_ID: NodeId = NodeId(JOINER as u64 + 1);
-
-/// A leader raises any write to the next level as soon as all members have that.
-const OLD_LEVEL: u8 = IMPORT_VERSION - 1;
 
 /// How a site creates its cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -76,15 +71,9 @@ impl Site {
     }
 
     pub(super) fn operate_with_ids(&mut self) -> Result<(), CheckError> {
-        let old = self.rng.below(self.size as u64) as usize;
-        self.log(&format!("host {old} has an old version"));
-        self.hosts[old].level = OLD_LEVEL;
         self.start_with_crashes(INITIAL_MEMBERS)?;
         self.run_for(Span::millis(2_000))?;
         self.interrupt_addition()?;
-        self.log(&format!("host {old} is upgraded"));
-        self.hosts[old].level = LEVEL;
-        self.start(old);
         self.settle()?;
         self.perform_randomly(ONLY_OUTAGES)?;
         self.reuse_id()?;

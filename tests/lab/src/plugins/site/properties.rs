@@ -10,7 +10,6 @@
 //! | `OneCluster`      | Nodes with `--expect` create one cluster.                                    |
 //! | `EachIdOnce`      | No ID is assigned twice, and a removed member never returns.                 |
 //! | `NoVoteAfterLoss` | Only the first disk with an ID votes under that ID.                          |
-//! | `Readable`        | A feature level is used only if all members have it, and sent to no others.  |
 
 use super::Site;
 use super::modes::Mode;
@@ -47,7 +46,6 @@ impl Site {
         let is_first_cluster = *self.cluster.get_or_insert(cluster) == cluster;
         if is_first_cluster {
             self.check_id(index)?;
-            self.check_levels(index)?;
             self.check_new_leader(index)?;
         } else if self.mode == Mode::Expect {
             return Err(format!("OneCluster: host {index} belongs to a second cluster").into());
@@ -127,32 +125,6 @@ impl Site {
             // Without `--expect`, a node takes over the ID of a learner that no voter has seen.
             _ => Ok(()),
         }
-    }
-
-    fn check_levels(&mut self, index: usize) -> Result<(), CheckError> {
-        let Some(server) = self.hosts[index].server_mut() else {
-            return Ok(());
-        };
-        if server.dir.log_level > server.versions.own {
-            return Err(format!("Readable: host {index} has entries above its level").into());
-        }
-        for (level, members) in std::mem::take(&mut server.versions.proposals) {
-            let mut older = self
-                .hosts
-                .iter()
-                .filter(|host| host.level < level)
-                .filter_map(|host| host.directory().identity);
-            // An older node that joins later is rejected until it is upgraded.
-            if level > self.highest_level
-                && older.any(|(id, _)| members.contains(id.main_replica()))
-            {
-                return Err(
-                    format!("Readable: level {level} is proposed to an older member").into(),
-                );
-            }
-            self.highest_level = self.highest_level.max(level);
-        }
-        Ok(())
     }
 
     /// Checks a host of the legitimate second cluster, and sometimes sends it a write.

@@ -4,14 +4,10 @@ use super::Site;
 use super::host::{self, Directory, Process};
 use super::links::Links;
 use super::polling::Polling;
-use raftwerk_core::{
-    Config, EntryBody, Members, Message, Output as RaftOutput, Payload, Raft, Span, Time, View,
-};
+use raftwerk_core::{Config, EntryBody, Message, Output as RaftOutput, Raft, Span, Time, View};
 use raftwerk_kv::{Command, CommandResult, Request, Store};
 use raftwerk_node::admission::joining::Assignment;
-use raftwerk_node::admission::{
-    Admission, Exclusion, Levels, Origin, StartState, UsedIds, join_request, level_of,
-};
+use raftwerk_node::admission::{Admission, Exclusion, Origin, StartState, UsedIds, join_request};
 use raftwerk_node::forward::RetryWindow;
 use raftwerk_node::node::{
     self, Attempt, AttemptId, AttemptResult, Call, Environment, Input, MAIN, NodeConfig, Output,
@@ -24,7 +20,7 @@ use raftwerk_node::{
 };
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
-use raftwerk_wire::ids::{NodeId, ReplicaId};
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeSet;
 
 /// The server's placement timing, except that it promotes and removes nodes sooner.
@@ -76,19 +72,10 @@ pub enum Packet {
     Reply(AttemptId, Reply),
 }
 
-/// The feature levels of a process and its peers.
-pub struct Versions {
-    pub own: u8,
-    pub levels: Levels,
-    /// The level of each proposal that the checks have yet to see, with the members at that time.
-    pub proposals: Vec<(u8, Members)>,
-}
-
 struct Surroundings<'a> {
     id: NodeId,
     links: &'a Links,
     dir: &'a Directory,
-    versions: &'a mut Versions,
 }
 
 impl Environment for Surroundings<'_> {
@@ -115,34 +102,12 @@ impl raftwerk_node::Host for Surroundings<'_> {
     fn is_used(&self, id: NodeId) -> bool {
         self.dir.used_ids.contains(id.0)
     }
-
-    fn is_too_old(&self, node: ReplicaId) -> bool {
-        self.versions
-            .levels
-            .check(NodeId::of_main_replica(node))
-            .is_err()
-    }
-
-    fn negotiate_format(
-        &mut self,
-        command: Payload,
-        members: &Members,
-        store: &Store,
-    ) -> Result<Payload, NodeId> {
-        let Versions {
-            levels, proposals, ..
-        } = self.versions;
-        let command = levels.negotiate_format(command, members, store.request_version())?;
-        proposals.push((Request::version_of(&command), members.clone()));
-        Ok(command)
-    }
 }
 
 pub struct Server {
     pub id: ProcessId,
     pub hello: PeerHello,
     pub command: host::Command,
-    pub versions: Versions,
     pub node: Node<Caller>,
     pub dir: Directory,
     pub links: Links,
@@ -191,11 +156,6 @@ impl Server {
         };
         dir.locations
             .on_start(&hello, &dir.join_state.own_addresses, site.now.0 / 1_000);
-        let versions = Versions {
-            own: host.level,
-            levels: dir.levels(id, host.level),
-            proposals: Vec::new(),
-        };
         let created_cluster = dir.join_state.has_created(cluster);
         if created_cluster && site.cluster != Some(cluster) && site.released.contains(&host.url) {
             site.deliberate.insert(cluster);
@@ -233,8 +193,7 @@ impl Server {
         // Heartbeats are most of a run's cost.
         config.timing.heartbeat = Span::millis(150);
         let mut raft = Raft::boot(config, dir.log.clone(), site.now).expect("the log is intact");
-        // An old version has fixed timeouts.
-        raft.set_adaptive_timeouts(host.level == raftwerk_wire::newer::LEVEL);
+        raft.set_adaptive_timeouts(true);
         let seeds = [host.command.join(), dir.join_state.addresses()].concat();
         let polling = Polling::new(site.now, seeds, join_request(&raft, dir.is_removed));
         let options = ReplicaOptions {
@@ -253,7 +212,6 @@ impl Server {
             id: ProcessId { host: index, boot },
             hello,
             command,
-            versions,
             node,
             dir,
             links: Links::default(),
@@ -382,7 +340,6 @@ impl Server {
             id: self.hello.node,
             links: &self.links,
             dir: &self.dir,
-            versions: &mut self.versions,
         };
         (&mut self.node, surroundings)
     }
@@ -436,16 +393,11 @@ impl Server {
             match output {
                 ReplicaOutput::Raft(RaftOutput::Write(write)) => {
                     self.dir.log.perform(&write);
-                    self.dir.log_level = self.dir.log_level.max(level_of(&write.append));
-                    self.versions.levels.require(self.dir.log_level);
                     written = Some(write.seq);
                 }
                 ReplicaOutput::Raft(RaftOutput::Send(message)) => {
                     let peer = NodeId::of_main_replica(message.to);
-                    let to = self
-                        .links
-                        .connection(peer)
-                        .filter(|_| self.versions.levels.check(peer).is_ok());
+                    let to = self.links.connection(peer);
                     site.send(to, Packet::Raft(message));
                 }
                 ReplicaOutput::Raft(RaftOutput::Apply { from, to }) => {
