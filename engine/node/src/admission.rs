@@ -74,7 +74,6 @@
 //! | `plan`       | whether a process resumes, creates a cluster or looks for one            |
 //! | `joining`    | how a node without `--id` gets one, and whether a given id is free       |
 //! | `bootstrap`  | how such nodes agree on one new cluster                                  |
-//! | `used_ids`   | which ids must never be given out again                                  |
 //! | `start`      | a new node's initial log, and which peers must confirm it before it votes |
 //! | `addition`   | how a node with an id becomes a member                                   |
 //! | `address`    | where a node looks for its peers                                         |
@@ -109,8 +108,8 @@ mod seniority;
 mod start;
 #[cfg(test)]
 mod tests;
-mod used_ids;
 
+pub use crate::used_ids::UsedIds;
 pub use addition::{AfterRejection, Applicant};
 pub use address::{KnownAddresses, PeerAddress, candidate_addresses, is_same_address};
 pub use bootstrap::{BootstrapPlan, UnassignedNode};
@@ -129,4 +128,3 @@ pub(crate) use rivals::Tenure;
 pub use rivals::{Meeting, OTHER_CLUSTER, Rival, SPLIT_CLUSTER, Side, Verdicts};
 pub use seniority::{Origin, dated_cluster_id};
 pub use start::{JoinRequest, StartState, initial_log, join_request};
-pub use used_ids::UsedIds;

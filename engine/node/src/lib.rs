@@ -25,6 +25,7 @@
 //! | `alarms`    | which writes the quota and the alarms forbid                       |
 //! | `access`    | users and roles, and what a caller may do                          |
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
+//! | `used_ids`  | which node IDs must never be given out again                       |
 //! | `backup`    | consistent backups across groups                                   |
 //! | `comparison` | which replicas of a group have different stores                   |
 //! | `eviction`  | which entries a full table drops                                   |
@@ -62,6 +63,7 @@ pub mod settings;
 mod snapshot_schedule;
 #[cfg(not(feature = "mutants"))]
 pub mod unapplied;
+mod used_ids;
 mod waiting;
 #[cfg(not(feature = "mutants"))]
 pub mod watches;

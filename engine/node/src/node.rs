@@ -32,6 +32,7 @@ pub use io::{
     Attempt, AttemptError, AttemptId, AttemptResult, Call, Caller, ChangeError, Environment,
     LocalReplicaPolicy, LockStep, MigrationProgress, NodeConfig, Output,
 };
+pub use raftwerk_wire::ranges::MAIN_GROUP as MAIN;
 pub use rerouting::Rerouting;
 
 use crate::admission::{Admission, PeerSet};
@@ -50,9 +51,6 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use tasks::Tasks;
-
-/// The group number of `main`, which stores the settings and all keys outside the ranges.
-pub const MAIN: GroupId = GroupId(0);
 
 /// A server's state machine. `C` is whatever the driver needs to deliver a reply to a caller.
 ///

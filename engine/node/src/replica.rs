@@ -15,7 +15,6 @@ use crate::access::PendingChanges;
 use crate::batching::Batcher;
 use crate::host::{Accepted, Host, ReplicaOptions};
 use crate::leases::LeaseDeadlines;
-use crate::node::MAIN;
 use crate::request::{ReadError, ReadPermit, ReplicaRequest, Reply};
 use crate::retention::{Compactor, Retention};
 use crate::settings::Settings;
@@ -27,6 +26,7 @@ use raftwerk_core::{
 };
 use raftwerk_kv::Store;
 use raftwerk_wire::ids::ReplicaId;
+use raftwerk_wire::ranges::MAIN_GROUP;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -415,14 +415,14 @@ impl<C> Replica<C> {
     }
 
     fn has_own_batch(&self) -> bool {
-        self.options.batch_writes && self.options.group == MAIN
+        self.options.batch_writes && self.options.group == MAIN_GROUP
     }
 
     /// Whether the node batches this replica's writes together with those of its other ranges. A
     /// follower's writes skip the batch, because it only rejects them.
     pub(crate) fn shares_batches(&self) -> bool {
         self.options.batch_writes
-            && self.options.group != MAIN
+            && self.options.group != MAIN_GROUP
             && self.raft.view().role() == Role::Leader
     }
 

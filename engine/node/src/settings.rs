@@ -5,8 +5,8 @@
 //! tolerate that, unless the previous release already keeps it.
 
 use crate::access::Access;
-use crate::admission::UsedIds;
 use crate::comparison::Divergence;
+use crate::used_ids::UsedIds;
 use raftwerk_kv::{Command, Request, Store, keys_of};
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{RangeMap, range_keys};

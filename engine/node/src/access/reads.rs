@@ -8,11 +8,11 @@
 //! the range's own log ([`Settings::authentication_notice`]), which every linearizable read includes.
 
 use super::Caller;
-use crate::node::MAIN;
 use crate::settings::Settings;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Request};
 use raftwerk_wire::ids::GroupId;
+use raftwerk_wire::ranges::MAIN_GROUP;
 
 /// What a node knows about whether authentication is enabled.
 #[derive(Clone, Copy, Debug, Default)]
@@ -55,7 +55,7 @@ impl KnownSettings {
     /// this node's settings may lag and still allow the change.
     #[must_use]
     pub fn must_confirm_change(self, caller: &Caller, group: GroupId) -> bool {
-        let may_have_missed_notice = self.may_have_missed_notice && group != MAIN;
+        let may_have_missed_notice = self.may_have_missed_notice && group != MAIN_GROUP;
         caller.is_anonymous() && (self.may_require_auth() || may_have_missed_notice)
     }
 
@@ -66,7 +66,7 @@ impl KnownSettings {
     pub fn settings_read(self, read: ServedRead) -> Option<ReadPath> {
         // A stale read (no path) may use stale settings, and a read of `main` has just updated
         // them.
-        let path = read.path.filter(|_| read.group != MAIN)?;
+        let path = read.path.filter(|_| read.group != MAIN_GROUP)?;
         let may_be_enabled = self.may_require_auth() || self.may_have_missed_notice;
         if !may_be_enabled || *read.caller == Caller::Supervisor {
             return None;

@@ -2,7 +2,7 @@
 //! Both use only the leader's own state.
 
 use super::{MembershipError, apply_change};
-use crate::admission::UsedIds;
+use crate::used_ids::UsedIds;
 use raftwerk_core::Members;
 use raftwerk_core::quorum::reached;
 use raftwerk_wire::client::MemberChange;

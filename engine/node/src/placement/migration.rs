@@ -10,11 +10,10 @@ mod conflict;
 
 use super::jobs::JobKind;
 use super::{Placement, Task, TaskOutcome};
-use crate::node::MAIN;
 use raftwerk_core::Time;
 use raftwerk_kv::{ChunkCursor, Command, CommandResult, Lease, MigrationChunk, MigrationStep};
 use raftwerk_wire::ids::GroupId;
-use raftwerk_wire::ranges::{KeyMigration, MigrationEvent, MigrationPhase};
+use raftwerk_wire::ranges::{KeyMigration, MAIN_GROUP, MigrationEvent, MigrationPhase};
 
 /// How often the copy progress is written to the map.
 const CHUNKS_PER_PROGRESS_UPDATE: u32 = 16;
@@ -209,7 +208,7 @@ impl Placement {
                 // With `fence`, the source keeps rejecting requests for the moved keys, which a
                 // node with a stale map may still send. `main` needs no fence, because it stores
                 // the map, and checks every write against it.
-                let fence = migration.phase == MigrationPhase::Switched && non_owner != MAIN;
+                let fence = migration.phase == MigrationPhase::Switched && non_owner != MAIN_GROUP;
                 (
                     MigrationStage::Dropping,
                     non_owner,

@@ -2,10 +2,10 @@
 
 use super::Replica;
 use crate::access::LeaseGuard;
-use crate::node::MAIN;
 use crate::request::{ReadError, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::Time;
 use raftwerk_core::trace::Role;
+use raftwerk_wire::ranges::MAIN_GROUP;
 
 impl<C> Replica<C> {
     /// Returns a rejection unless the caller may write every key of the leases that its request
@@ -26,7 +26,7 @@ impl<C> Replica<C> {
         }
         // Only `main` stores the users and roles. A range uses the copy that came with the request.
         let settings = match &self.settings {
-            Some(applied_settings) if self.options.group == MAIN => applied_settings,
+            Some(applied_settings) if self.options.group == MAIN_GROUP => applied_settings,
             _ => &guard.settings,
         };
         let state = (&self.store, self.applied);

@@ -8,6 +8,7 @@ use super::Replica;
 use crate::settings::Settings;
 use raftwerk_core::{Refusal, Time};
 use raftwerk_wire::ids::ReplicaId;
+use raftwerk_wire::ranges::MAIN_GROUP;
 use std::sync::Arc;
 
 impl<C> Replica<C> {
@@ -54,7 +55,7 @@ impl<C> Replica<C> {
     pub(super) fn aligned_heartbeat(&self) -> Time {
         let view = self.raft.view();
         match view.heartbeat() {
-            Some(timer) if self.options.group != crate::node::MAIN => {
+            Some(timer) if self.options.group != MAIN_GROUP => {
                 Time(timer.due.0 - timer.due.0 % view.config().timing.heartbeat.0)
             }
             _ => Time::NEVER,

@@ -1,6 +1,6 @@
 //! Whether another node's status proves that this node was removed.
 
-use crate::admission::UsedIds;
+use crate::used_ids::UsedIds;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
 

@@ -2,8 +2,8 @@
 //!
 //! A new node with an old ID would be counted for votes and entries that it does not have. The log
 //! is compacted and does not list all IDs, so every node records the members that it sees
-//! committed, and the leader copies them into the settings, which snapshots include. Older leaders
-//! do not, so a node that may have missed some also queries its peers.
+//! committed, and the leader copies them into the settings, which snapshots include. Old data
+//! directories may know IDs that the settings lack, so a node also queries its peers.
 
 use serde::{Deserialize, Serialize};
 
