@@ -59,7 +59,7 @@ pub async fn fetch_cluster_info(
         return Err(NodeError::Options(vec![message.to_string()]));
     }
     let checked = options.check().map_err(NodeError::Options)?;
-    let (tls, probes) = discovery::open(options, &checked)?;
+    let (tls, probes) = discovery::open(&logging::node(options.id), options, &checked)?;
     discovery::serve(socket, tls, probes, None, poll_members(options, client))
         .await
         .map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?

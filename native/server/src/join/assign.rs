@@ -84,7 +84,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     if let Some(note) = &dir.permission_warning {
         warn!(parent: &logging::node(NO_ID), "{note}");
     }
-    let (tls, probes) = discovery::open(&with_id, &checked)?;
+    let (tls, probes) = discovery::open(&logging::node(NO_ID), &with_id, &checked)?;
     // Resume from the `joining.json` of an earlier attempt, or else start as a new node.
     let url = &checked.urls[&with_id.id];
     let record = record::read(&options.data)?.map_or_else(|| record::for_url(url), Ok)?;

@@ -4,7 +4,6 @@
 //! Such a node responds with 503 and its state in a header, so one request distinguishes it from a
 //! member.
 
-use crate::logging;
 use crate::options::{NodeOptions, ValidOptions};
 use crate::start::open_for_probes;
 use axum::Router;
@@ -24,7 +23,6 @@ use raftwerk_net::tls::Tls;
 use raftwerk_node::admission::joining::{Discovery, DiscoveryRound, Referral};
 use raftwerk_peers::introduction;
 use raftwerk_peers::seeds::{self, Seed, read_status};
-use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
 use std::net::TcpListener;
@@ -33,6 +31,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use tracing::Span;
 
 /// The response header in which a node without an ID describes itself to other such nodes.
 const HEADER: &str = "raftwerk-newcomer";
@@ -40,8 +39,10 @@ const HEADER: &str = "raftwerk-newcomer";
 /// How long open connections may delay the node's start.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Loads the certificates for `--listen` and opens the probe listeners, for [`serve`].
+/// Loads the certificates for `--listen` and opens the probe listeners, for [`serve`]. `span`
+/// names the node in the log.
 pub fn open(
+    span: &Span,
     options: &NodeOptions,
     checked: &ValidOptions,
 ) -> Result<(Option<Arc<Tls>>, Vec<Listener>), NodeError> {
@@ -49,7 +50,7 @@ pub fn open(
     // The wait may take so long that certificates are renewed meanwhile, so start the task that
     // reloads them. That task also frees what `tls` remembers about closed connections.
     if let Some(tls) = &tls {
-        logging::node(NodeId(0)).in_scope(|| tls.watch_files());
+        span.in_scope(|| tls.watch_files());
     }
     let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
     // The certificates may be needed only for other listeners, while `--listen` is plaintext.

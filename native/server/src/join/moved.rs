@@ -80,7 +80,7 @@ pub async fn check(
     let Some(mut check) = MoveCheck::new(clock::now(), stored, &url, &locations, peers) else {
         return Ok(None);
     };
-    let (tls, probes) = discovery::open(options, &checked)?;
+    let (tls, probes) = discovery::open(&span, options, &checked)?;
     let client = Client::for_node(tls.clone());
     let search = async {
         loop {

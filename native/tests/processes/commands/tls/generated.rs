@@ -44,6 +44,23 @@ fn certificate_survives_restarts_and_its_key_is_no_peer_credential() {
 }
 
 #[test]
+fn member_that_moves_logs_under_its_id() {
+    let cluster = Cluster::reserve_addresses(3);
+    let start = |n: u64, flags: &str| {
+        let line = format!("node --listen https://@{n} --tls-dir ca {flags}");
+        let node = cluster.launch(n, &line);
+        cluster.expect_cli(&format!("put a 1 {CA} --endpoint https://@{n}"), SUCCESS);
+        node
+    };
+    let _first = start(1, "--data n1 --bootstrap");
+    drop(start(2, "--data n2 --join @1"));
+    let _moved = start(3, "--data n2");
+    let log = cluster.log(3);
+    assert!(log.contains("node 2: using a generated"), "{log}");
+    assert!(!log.contains("new node"), "{log}");
+}
+
+#[test]
 fn name_that_is_not_in_the_certificate_leads_to_the_flag() {
     let cluster = Cluster::reserve_addresses(1);
     let port = cluster.port(1);
