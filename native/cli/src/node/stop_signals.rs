@@ -50,17 +50,8 @@ pub fn deliver() -> io::Result<()> {
     Ok(())
 }
 
-/// The program that a restart executes.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Program {
-    Same,
-    /// It may be a release up to 0.8.0, which never unblocks the signals. So they keep their default
-    /// action instead, which ends the process, until it has installed its handlers.
-    Replaced,
-}
-
 /// Replaces this process with `command`, or exits if it was told to stop. Returns only if it fails.
-pub fn exec_unless_stopped(mut command: Command, program: Program) -> io::Error {
+pub fn exec_unless_stopped(mut command: Command) -> io::Error {
     // The lock is held until the `exec`, so that a concurrent restart waits for the thread too.
     let mut slot = HANDLER_THREAD.lock();
     if let Some((sender, thread)) = slot.take() {
@@ -79,12 +70,6 @@ pub fn exec_unless_stopped(mut command: Command, program: Program) -> io::Error 
             // The new process does not inherit an ignored SIGINT. It also outlives its terminal this way.
             if is_script_job() {
                 libc::signal(libc::SIGHUP, libc::SIG_IGN);
-            }
-            if program == Program::Replaced {
-                for signal in SIGNALS {
-                    libc::signal(signal, libc::SIG_DFL);
-                }
-                change_mask(libc::SIG_UNBLOCK);
             }
             Ok(())
         });

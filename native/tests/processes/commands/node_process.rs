@@ -153,9 +153,8 @@ fn stop_signal_is_not_lost_while_a_node_restarts_itself() {
     }
 }
 
-/// The script stands for a release up to 0.8.0, which does not unblock signals.
 #[test]
-fn stop_signal_reaches_a_program_that_replaced_the_binary() {
+fn restart_runs_the_program_that_replaced_the_binary() {
     let cluster = Cluster::reserve_addresses(1);
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let program = directory.path().join("raftwerk");
@@ -163,8 +162,7 @@ fn stop_signal_reaches_a_program_that_replaced_the_binary() {
     let line = "node --data n1 --listen @1 --bootstrap --enable-chaos --disk-reserve 0";
     let node = Running::start(cluster.command_line(program.to_str().unwrap(), line));
     expect_serving(&cluster, 1);
-    let script =
-        "#!/usr/bin/env python3\nimport signal\nprint('replaced', flush=True)\nsignal.pause()";
+    let script = "#!/bin/sh\necho replaced";
     // Another process writes it, because a child of this one could inherit the open file.
     let mut replace = cluster.command_line("sh", "-c");
     replace.arg(r#"rm "$0" && printf %s "$1" > "$0" && chmod +x "$0""#);
@@ -178,6 +176,5 @@ fn stop_signal_reaches_a_program_that_replaced_the_binary() {
     );
     cluster.curl(r#"-d {"fault":"crash","node":1} http://@1/v1/chaos"#);
     assert_eq!(node.line(), "replaced");
-    node.signal(Signal::TERM);
-    assert_eq!(node.wait_for_exit(), None);
+    assert_eq!(node.wait_for_exit(), Some(0));
 }

@@ -56,7 +56,6 @@ impl Overview {
             );
         }
         text.extend(self.shrink_notice());
-        text.extend(self.upgrade_notice());
         text.extend(self.disk_full_warning());
         text
     }
@@ -89,24 +88,6 @@ impl Overview {
              fewer failures. To grow it again, start the missing nodes or add others. \
              --keep-size prevents shrinking\n"
         ))
-    }
-
-    /// Lists the nodes that still have to be upgraded during a rolling upgrade.
-    fn upgrade_notice(&self) -> Option<String> {
-        // A node's feature level is the protocol version that it supports. The cluster runs at the
-        // lowest level of its members.
-        let lowest = self.freshest.level;
-        let newer = self.rows.iter().any(|row| row.member.level > lowest);
-        let old = self.rows.iter().filter(|row| row.member.level == lowest);
-        let old: Vec<String> = old.map(|row| row.member.id.to_string()).collect();
-        // Level 0 means that the lowest feature level is not known yet.
-        (lowest > 0 && newer).then(|| {
-            format!(
-                "upgrade in progress: nothing above feature level {lowest} is written until these \
-                 nodes run the newer version: {}\n",
-                old.join(", ")
-            )
-        })
     }
 }
 

@@ -99,36 +99,6 @@ async fn non_participating_node_shows_its_reason() {
     }
 }
 
-/// A mixed-version cluster is not an error, but the nodes to upgrade are listed.
-#[tokio::test]
-async fn rolling_upgrade_is_reported() {
-    let endpoints = Endpoints::new(&["http://h:1".to_string()], TIMEOUT_SECONDS).unwrap();
-    // Each case has the feature levels of nodes 1 and 2. Level 0 means unknown.
-    for (levels, expects_notice) in [([2, 3], true), ([3, 3], false), ([0, 0], false)] {
-        let mut freshest = report(1, TERM, LED_BY_1);
-        freshest.level = levels[0].min(levels[1]);
-        for (member, level) in freshest.members.iter_mut().zip(levels) {
-            member.level = level;
-        }
-        // A member without a report would be queried over the network.
-        let statuses = [
-            ("http://h:1".to_string(), Ok(freshest.clone())),
-            (
-                "http://h:2".to_string(),
-                Ok(Status {
-                    node: NodeId(2),
-                    ..freshest
-                }),
-            ),
-        ];
-        let overview = Overview::gather(&endpoints, Survey::from_iter(statuses)).await;
-        let text = overview.render();
-        // The notice ends with the nodes to upgrade, which is only node 1.
-        let warned = text.contains("above feature level 2 is written") && text.ends_with(": 1\n");
-        assert_eq!(warned, expects_notice, "{text}");
-    }
-}
-
 /// Three nodes tolerate one full disk. With two, or with one while another node is down, the
 /// cluster stops once those nodes have used up the disk space that they keep in reserve.
 #[tokio::test]
