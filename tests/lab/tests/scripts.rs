@@ -20,29 +20,19 @@ fn a_short_run_passes_and_its_script_replays_it() {
 }
 
 #[test]
-fn scripts_record_which_nodes_have_adaptive_timeouts() {
-    let timeouts = |script: &Script| [1, 2, 3].map(|node| script.setup.has_adaptive_timeouts(node));
+fn scripts_record_adaptive_timeouts() {
     for (text, expected) in [
-        ("mixed\nseed 3", [false; 3]),
-        ("adaptive-mixed\nseed 3", [true; 3]),
-        ("mixed\nseed 3\ntimeouts adaptive", [true; 3]),
-        (
-            "mixed\ntimeouts adaptive except 1 3\nseed 3",
-            [false, true, false],
-        ),
+        ("mixed\nseed 3", false),
+        ("adaptive-mixed\nseed 3", true),
+        ("mixed\nseed 3\ntimeouts adaptive", true),
+        ("mixed\ntimeouts adaptive\nseed 3", true),
     ] {
         let script: Script = format!("profile {text}").parse().unwrap();
-        assert_eq!(timeouts(&script), expected, "{text}");
+        assert_eq!(script.setup.adaptive_timeouts, expected, "{text}");
         let printed: Script = script.to_string().parse().unwrap();
         assert_eq!(printed.setup, script.setup, "{text}");
     }
-    for invalid in [
-        "",
-        "fixed",
-        "adaptive except",
-        "adaptive except 0",
-        "adaptive except 32",
-    ] {
+    for invalid in ["", "fixed", "adaptive except 1"] {
         let text = format!("profile mixed\ntimeouts {invalid}");
         assert!(text.parse::<Script>().is_err(), "{invalid}");
     }
@@ -75,12 +65,10 @@ fn scripts_record_small_tables() {
 }
 
 #[test]
-fn new_seeds_have_adaptive_timeouts_and_some_are_upgrading() {
+fn new_seeds_have_adaptive_timeouts() {
     for profile in Profile::all().filter(|profile| profile.is_cluster()) {
         let setups = Vec::from_iter((0..100).map(profile.setup));
         assert!(setups.iter().all(|setup| setup.adaptive_timeouts));
-        let upgrading = setups.iter().filter(|setup| setup.fixed_timeout_nodes != 0);
-        assert!((3..=30).contains(&upgrading.count()), "{}", profile.name);
     }
 }
 

@@ -95,10 +95,6 @@ pub struct Setup {
     /// servers do. A frozen node then reports its pause when it resumes.
     #[serde(default)]
     pub adaptive_timeouts: bool,
-    /// In a sharded cluster with `adaptive_timeouts`, the machines that still run a release without
-    /// them. Bit n stands for node n.
-    #[serde(skip)]
-    pub fixed_timeout_nodes: u32,
     /// In a sharded cluster, the sizes of the stores' tables.
     #[serde(skip)]
     pub capacities: Capacities,
@@ -359,7 +355,6 @@ impl Setup {
             atomic_steps: false,
             initial_sessions: false,
             adaptive_timeouts: false,
-            fixed_timeout_nodes: 0,
             capacities: Capacities::default(),
             as_server: false,
             zones: None,
@@ -399,13 +394,6 @@ impl Setup {
         self.autopilot = voters.map(Policy::demo);
         self.learners = voters.map_or(0, |voters| self.nodes.saturating_sub(voters));
         self
-    }
-
-    /// Whether the replicas on this machine have adaptive timeouts.
-    #[must_use]
-    pub fn has_adaptive_timeouts(&self, machine: u64) -> bool {
-        let is_fixed = machine < u32::BITS.into() && (self.fixed_timeout_nodes >> machine) & 1 == 1;
-        self.adaptive_timeouts && !is_fixed
     }
 
     /// The node that a client tries after `node` has not served it. Skips the IDs of replicas that

@@ -381,7 +381,7 @@ impl NodeMut<'_> {
             raft.set_initial_members(&setup.initial_members());
             raft.set_uncapped_leader_commit(true);
         }
-        raft.set_adaptive_timeouts(setup.has_adaptive_timeouts(self.machine_id.0));
+        raft.set_adaptive_timeouts(setup.adaptive_timeouts);
         let mut options = self.options(setup, now);
         // Some tests back the disk with the real WAL, which records the last applied entry. The
         // core can then restore (`recall`) its commit index from that entry.

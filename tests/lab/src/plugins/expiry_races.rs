@@ -113,7 +113,7 @@ impl Plugin for RejectedRevocations {
         // With adaptive timeouts, a leader's own pause stops the countdown.
         let main = cx.cluster.group(MAIN);
         if let Some(leader) = main.newest_leader()
-            && main.setup().has_adaptive_timeouts(leader)
+            && main.setup().adaptive_timeouts
             && matches!(main.node_status(leader), Some((_, _, Frozen)))
         {
             self.leader_pause += TICK;

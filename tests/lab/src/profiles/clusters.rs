@@ -160,15 +160,10 @@ fn with_small_tables(mut setup: Setup) -> Setup {
     setup
 }
 
-/// Turns on adaptive timeouts. In a fifth of the seeds, the cluster is in the middle of an upgrade,
-/// and about half of its nodes still have fixed timeouts.
+/// Turns on adaptive timeouts.
 fn with_server_timeouts(setup: Setup) -> Setup {
-    let mut rng = Streams::new(setup.seed).claim(Source::Timeouts);
-    let is_upgrading = rng.below(5) == 0;
-    let old_nodes = (1..=setup.nodes).filter(|_| is_upgrading && rng.below(2) == 0);
     Setup {
         adaptive_timeouts: true,
-        fixed_timeout_nodes: old_nodes.map(|node| 1 << node).sum(),
         ..setup
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! profile migrations
 //! seed 7
-//! timeouts adaptive except 2
+//! timeouts adaptive
 //! capacities sessions 3 lease-records 4 migrated-intervals 1
 //! plugins reads backups
 //! at 500ms Change {"do":"add","name":"p","from":"j","to":"n"}
@@ -48,7 +48,7 @@ pub enum ScriptError {
 #[allow(missing_docs, reason = "the messages describe the variants")]
 #[derive(Debug, thiserror::Error)]
 pub enum LineError {
-    #[error("expected `adaptive` or `adaptive except NODE...`, found `{0}`")]
+    #[error("expected `adaptive`, found `{0}`")]
     Timeouts(String),
     #[error(
         "expected `sessions N lease-records N migrated-intervals N`, each from 1 to the server's \
@@ -171,16 +171,12 @@ impl Script {
                 let seed = seed.parse().map_err(|_| LineError::Seed(seed.into()))?;
                 self.setup = Setup {
                     adaptive_timeouts: self.setup.adaptive_timeouts,
-                    fixed_timeout_nodes: self.setup.fixed_timeout_nodes,
                     capacities: self.setup.capacities,
                     ..(self.profile.setup)(seed)
                 };
             }
-            ("timeouts", rest) => {
-                let fixed = parse_timeouts(rest).ok_or_else(|| LineError::Timeouts(rest.into()))?;
-                self.setup.adaptive_timeouts = true;
-                self.setup.fixed_timeout_nodes = fixed;
-            }
+            ("timeouts", "adaptive") => self.setup.adaptive_timeouts = true,
+            ("timeouts", rest) => return Err(LineError::Timeouts(rest.into())),
             ("capacities", rest) => {
                 self.setup.capacities =
                     parse_capacities(rest).ok_or_else(|| LineError::Capacities(rest.into()))?;
@@ -235,20 +231,6 @@ fn first_word(text: &str) -> (&str, &str) {
     (word, rest.trim_start())
 }
 
-/// Returns the nodes that keep fixed timeouts, as a bit set.
-fn parse_timeouts(text: &str) -> Option<u32> {
-    match Vec::from_iter(text.split_whitespace()).as_slice() {
-        ["adaptive"] => Some(0),
-        ["adaptive", "except", nodes @ ..] if !nodes.is_empty() => {
-            nodes.iter().try_fold(0, |set, node| {
-                let node = node.parse().ok().filter(|node| *node > 0)?;
-                Some(set | 1_u32.checked_shl(node)?)
-            })
-        }
-        _ => None,
-    }
-}
-
 fn parse_capacities(text: &str) -> Option<Capacities> {
     let max = Capacities::default();
     let mut words = text.split_whitespace();
@@ -293,7 +275,6 @@ impl FromStr for Script {
         let mut script = profile.script(0);
         script.plugins.clear();
         script.setup.adaptive_timeouts = is_adaptive;
-        script.setup.fixed_timeout_nodes = 0;
         script.setup.capacities = Capacities::default();
         for (number, line) in lines {
             script
@@ -312,11 +293,7 @@ impl fmt::Display for Script {
             self.profile.name, self.setup.seed
         )?;
         if self.setup.adaptive_timeouts {
-            let fixed =
-                (1..u32::BITS).filter(|node| !self.setup.has_adaptive_timeouts((*node).into()));
-            let fixed = String::from_iter(fixed.map(|node| format!(" {node}")));
-            let except = if fixed.is_empty() { "" } else { " except" };
-            writeln!(out, "timeouts adaptive{except}{fixed}")?;
+            writeln!(out, "timeouts adaptive")?;
         }
         let capacities = self.setup.capacities;
         if capacities != Capacities::default() {

@@ -45,8 +45,7 @@ pub enum Source {
     Wal,
     Permissions,
     Site,
-    Timeouts,
-    Capacities,
+    Capacities = 223,
 }
 
 /// Hands out the streams of one run.

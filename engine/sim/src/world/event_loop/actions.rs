@@ -68,18 +68,13 @@ impl GroupMut<'_> {
         }
         self.begin_event_at(self.world.now);
         if let ReplicaInput::PeerTransmitting(peer) = hint
-            && self.has_adaptive_timeouts(node_index)
+            && self.setup.adaptive_timeouts
         {
             let now = self.nodes[node_index].time(self.world.now);
             self.checks.on_peer_contact(ReplicaId(node), peer, now);
         }
         self.feed(node_index, NO_CAUSE, hint);
         self.end_event();
-    }
-
-    fn has_adaptive_timeouts(&self, node_index: usize) -> bool {
-        let machine = self.nodes[node_index].machine_id;
-        self.setup.has_adaptive_timeouts(machine.0)
     }
 
     /// Starts an external event at time `at`, clamped between now and the next event.
@@ -269,7 +264,7 @@ impl GroupMut<'_> {
         let node_index = node as usize - 1;
         let now = self.nodes[node_index].time(self.world.now);
         self.nodes[node_index].condition = Frozen;
-        self.nodes[node_index].frozen_at = self.has_adaptive_timeouts(node_index).then_some(now);
+        self.nodes[node_index].frozen_at = self.setup.adaptive_timeouts.then_some(now);
         self.mirror_to_ranges(node, Action::Freeze);
         self.schedule_node(node_index);
     }
