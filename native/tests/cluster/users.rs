@@ -184,6 +184,17 @@ async fn every_route_requires_permission_at_every_node() {
     );
 }
 
+/// A browser loads images with its cached password, and without a CORS check.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_origins_can_embed_neither_a_value_nor_its_absence() {
+    let cluster = Cluster::started(1).await;
+    cluster.put_with_retry(1, "logo", "image").await;
+    for path in ["/v1/kv/logo", "/v1/kv/missing"] {
+        let headers = cluster.client(1).get(path).await.headers;
+        assert_eq!(headers["cross-origin-resource-policy"], "same-origin");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_belongs_to_its_user() {
     let (cluster, [leader, follower, _]) = three_nodes().await;

@@ -110,6 +110,12 @@ pub async fn handle(
             header::X_CONTENT_TYPE_OPTIONS,
             HeaderValue::from_static("nosniff"),
         );
+        // Otherwise any page could load a value as an image, with the browser's cached password.
+        // Pages that CORS admits are not affected.
+        headers.insert(
+            "cross-origin-resource-policy",
+            HeaderValue::from_static("same-origin"),
+        );
     }
     state.metrics.record_response(response.status().as_u16());
     if let Some(started) = started {
