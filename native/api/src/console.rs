@@ -90,4 +90,4 @@ pub(crate) async fn collect<T: Send + 'static>(
     join_all(nodes.iter().copied().map(fetch)).await
 }
 
-pub use observe::BEARER_SUBPROTOCOL;
+pub use observe::{BEARER_SUBPROTOCOL, login_ended};

@@ -6,8 +6,8 @@
 //! hash.
 //!
 //! A password change invalidates the old password and its logins, but not a [`Caller`] that was already
-//! authenticated. Streams therefore continue, as do the tokens for work in progress: proxy tokens
-//! and lease tokens (`lease_token`).
+//! authenticated. Applications' streams therefore continue, as do the tokens for work in progress:
+//! proxy tokens and lease tokens (`lease_token`).
 
 mod queue;
 pub(crate) mod secrets;
@@ -326,6 +326,11 @@ impl Authenticator {
     fn next_expiry(&self) -> u128 {
         now() + u128::from(self.token_seconds) * 1_000
     }
+}
+
+/// Whether a user's password has changed since it logged in as `caller`.
+pub(crate) fn has_changed_password(access: &Access, caller: &Caller) -> bool {
+    access.enabled && matches!(caller, Caller::User(..)) && !access.has_current_password(caller)
 }
 
 /// Hashes a new password.

@@ -11,6 +11,7 @@ use super::relay::{Position, relay};
 use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
 use super::supervisor_gate::AccessReporter;
 use crate::console::{Console, credentials};
+use crate::http::checks;
 use crate::http::query::QueryParams;
 use crate::http::response::HttpResult;
 use crate::http::websocket::{self, GOING_AWAY, TOO_SLOW, TRY_AGAIN, Upgrade, close_socket};
@@ -67,6 +68,12 @@ pub fn restore_headers(request: &mut Request<Body>) {
     }
 }
 
+/// The reason for closing the stream of a login that could no longer open it.
+#[must_use]
+pub fn login_ended() -> CloseReason {
+    close_reason(GOING_AWAY, "the root role and a current login are required")
+}
+
 /// Opens the stream.
 pub async fn observe(
     State(groups): State<Arc<GroupRouter>>,
@@ -103,10 +110,14 @@ pub async fn observe(
     // request as forwarded, so that such a replica can be observed too.
     let group = groups.named(name, /* forwarded */ true).await?;
     let node = observed_node(&group, member.map(ReplicaId))?;
+    // By now the credentials are a token, which is of the lasting kind if they were a certificate.
+    let token = checks::credentials("/v1/observe", &headers, /* remote */ None);
+    let needs_password = !token.survive_password_change(&group.node.settings().access);
+    let ended = Arc::clone(&group.node).root_login_ended(caller.clone(), needs_password);
     if node != group.node.id {
         let credentials = credentials(&group, &caller, &headers);
         let position = Position(resume_at);
-        return relay(group, &console, node, position, credentials, upgrade).await;
+        return relay(group, &console, node, position, credentials, ended, upgrade).await;
     }
     // Item numbers from an earlier run are meaningless in this one.
     let this_boot = group.local().observer.boot();
@@ -114,8 +125,9 @@ pub async fn observe(
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let subscriber = Subscriber::new(&mut socket, &group.node.permits.capacity.observers);
         let result = tokio::select! {
+            biased;
+            () = ended => Err(login_ended()),
             result = stream(&group, &console, &caller, subscriber, after) => result,
-            () = group.node.no_longer_root(&caller) => Err(close_reason(GOING_AWAY, "the root role is required")),
             () = group.closed() => Err(close_reason(GOING_AWAY, "the node is stopping")),
         };
         close_socket(&mut socket, result.err().flatten()).await;

@@ -8,7 +8,7 @@
 //! browser falls behind, both connections are closed.
 
 use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
-use crate::console::Console;
+use crate::console::{Console, login_ended};
 use crate::http::response::HttpResult;
 use crate::http::websocket::{GOING_AWAY, close_socket};
 use crate::limits::{HEALTH_TIMEOUT, OBSERVE_ITEM_BYTES, PEER_READ_BYTES, REQUEST_TIMEOUT};
@@ -49,13 +49,15 @@ impl Position {
     }
 }
 
-/// Opens another node's stream and relays it to the client.
+/// Opens another node's stream and relays it to the client, until the client's login has `ended`.
+/// The other node checks the login too, but may be cut off from the news.
 pub(crate) async fn relay(
     group: Arc<GroupHandle>,
     console: &Console,
     node: NodeId,
     position: Position,
     credentials: HeaderMap,
+    ended: impl Future<Output = ()> + Send + 'static,
     upgrade: WebSocketUpgrade,
 ) -> HttpResult {
     let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
@@ -68,6 +70,8 @@ pub(crate) async fn relay(
         let _permit = permit;
         let subscriber = Subscriber::new(&mut socket, &group.node.permits.capacity.observers);
         let end = tokio::select! {
+            biased;
+            () = ended => login_ended(),
             end = relay_messages(&mut upstream, subscriber) => end,
             () = group.closed() => close_reason(GOING_AWAY, "the node is stopping"),
         };

@@ -4,7 +4,7 @@
 //! decision to a node, because those that still run may not know that authentication is enabled. So
 //! each node reports its users in its event stream, and the supervisor keeps the newest copy.
 
-use crate::auth::login::{Authenticator, Credentials};
+use crate::auth::login::{Authenticator, Credentials, has_changed_password};
 use crate::console::{observe, probe};
 use crate::encoding::json::json;
 use crate::http::checks::credentials;
@@ -18,7 +18,7 @@ use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Caller};
-use raftwerk_wire::access::Token;
+use raftwerk_wire::access::{AccessError, Token};
 use raftwerk_wire::problem::ErrorKind;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -112,13 +112,17 @@ impl SupervisorGate {
     /// the report that protects an event arrives before it.
     ///
     /// # Errors
-    /// Authentication is or may be enabled, and the caller lacks the root role.
+    /// Authentication is or may be enabled, and the caller lacks the root role, or its password has
+    /// changed.
     pub fn check_root(&self, caller: &Caller) -> Result<(), ApiError> {
         let newest = self.newest.borrow();
         if !newest.access.enabled && newest.enabled_revision > newest.revision {
             let message = "authentication may be enabled, but no node has applied that change yet. \
                            Try again shortly. If `raftwerk access enable` has failed, repeat it";
             return Err(ApiError::new(ErrorKind::Starting, message));
+        }
+        if has_changed_password(&newest.access, caller) {
+            return Err(AccessError::BadToken.into());
         }
         Ok(newest.access.permissions(caller)?.root()?)
     }

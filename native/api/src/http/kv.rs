@@ -61,7 +61,9 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
         .await?;
     // Only a stale read, which has no read path, reports its age.
     let age = found.age_ms.filter(|_| path.is_none());
-    let Some(item) = found.result.map_err(rejected)?.items.pop() else {
+    let is_readable = |item: &_| call.lease_token.is_none_or(|token| token.may_read(item));
+    let item = found.result.map_err(rejected)?.items.pop();
+    let Some(item) = item.filter(is_readable) else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
         return with_range_header(
             &group,

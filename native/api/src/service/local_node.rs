@@ -4,6 +4,7 @@ use super::backup::pins::Pins;
 use super::backup::{BackupSchedule, Backups};
 use super::permits::NodePermits;
 use super::startup::Startup;
+use crate::auth::login::has_changed_password;
 use crate::forwarding::connection_pool::ConnectionPool;
 use crate::options::{ApiOptions, NodeInfo};
 use raftwerk_channels::inbox::Inbox;
@@ -305,10 +306,13 @@ impl LocalNode {
             .is_ok()
     }
 
-    /// Returns when a caller has lost the role `root`.
-    pub async fn no_longer_root(&self, caller: &Caller) {
+    /// Returns when a caller has lost the role `root`, or the password that its login depends on
+    /// has changed.
+    pub async fn root_login_ended(self: Arc<Self>, caller: Caller, needs_password: bool) {
+        let is_outdated =
+            || needs_password && has_changed_password(&self.settings().access, &caller);
         let mut changes = self.local_settings.subscribe();
-        while self.is_root(caller) && changes.changed().await.is_ok() {}
+        while self.is_root(&caller) && !is_outdated() && changes.changed().await.is_ok() {}
     }
 }
 

@@ -10,9 +10,9 @@ use super::event_hub::EventHub;
 use axum::extract::{Extension, State};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use raftwerk_api::console::BEARER_SUBPROTOCOL;
 use raftwerk_api::console::subscriber::{CloseReason, Subscriber, close_reason};
-use raftwerk_api::http::websocket::{self, GOING_AWAY, TRY_AGAIN, Upgrade, close_socket};
+use raftwerk_api::console::{BEARER_SUBPROTOCOL, login_ended};
+use raftwerk_api::http::websocket::{self, TRY_AGAIN, Upgrade, close_socket};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::problem::ErrorKind;
@@ -79,16 +79,12 @@ pub async fn observe(
         };
         let close = tokio::select! {
             biased;
-            () = state.hub.gate.no_longer_root(&caller) => not_root(),
+            () = state.hub.gate.no_longer_root(&caller) => login_ended(),
             close = stream => close,
         };
         close_socket(&mut socket, close).await;
         drop(permit);
     })
-}
-
-fn not_root() -> CloseReason {
-    close_reason(GOING_AWAY, "the root role is required")
 }
 
 /// Relays the event stream of a range's replica.
@@ -114,7 +110,7 @@ async fn serve(
     mut subscriber: Subscriber<'_>,
 ) -> Result<(), CloseReason> {
     let (backlog, mut receiver) = hub.subscribe();
-    let check_root = || hub.gate.check_root(caller).map_err(|_| not_root());
+    let check_root = || hub.gate.check_root(caller).map_err(|_| login_ended());
     check_root()?;
     // Send the current state first. `text` is an event's JSON. `label` holds its importance and its
     // timestamp, by which `feed` selects events for a client that has asked for batches.

@@ -3,13 +3,15 @@
 
 use super::lagging::{GROUPS, LAGGING_NODE, change_access, log_in, sharded};
 use crate::common::grpc::{pb, response, watch_key_request};
-use crate::common::{Client, wait_until};
+use crate::common::{Client, TIMEOUT, wait_until};
+use futures_util::StreamExt;
 use prost::Message;
 use raftwerk_api::etcd::proto::v3lockpb::{LockRequest, LockResponse};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::HEADER_LEASE_TOKEN;
 use raftwerk_wire::lease::LeaseTime;
-use serde_json::json;
+use serde_json::{Value, json};
+use tokio::time::timeout;
 
 fn lease_token(response: &Response) -> String {
     let token = response.headers[HEADER_LEASE_TOKEN].to_str().unwrap();
@@ -140,6 +142,62 @@ async fn running_work_survives_a_password_change() {
         assert_eq!(token_client.delete(&held_path).await.status, 204);
         response::<LockResponse>(&mut waiter).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lease_token_reads_no_value_but_its_own() {
+    let cluster = &sharded().await;
+    change_access(cluster, json!({"do": "enable"})).await;
+    for group in &GROUPS {
+        let bob = group.client(cluster, 1, &log_in(cluster, "bob").await);
+        let (lease, token) = grant(&bob).await;
+        let queue = group.allowed_prefix;
+        let own = format!("/v1/kv/{queue}/{lease:x}?lease={lease}");
+        assert_eq!(bob.put(&own, "own").await.status, 200);
+        // This key is named like a contender's, but does not have the lease.
+        let other = format!("/v1/kv/{queue}/~{lease:x}");
+        group.send_as_root(cluster, "PUT", &other, "secret").await;
+
+        let holder = group.client(cluster, 1, &token);
+        assert_eq!(holder.get(&other).await.status, 404);
+        let path = format!("/v1/kv?prefix={queue}/");
+        let page: Value = holder.try_json(&path).await.unwrap();
+        let items = page["items"].as_array().unwrap();
+        let values = Vec::from_iter(items.iter().map(|item| &item["value"]));
+        assert_eq!(values, ["own", ""]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn console_streams_end_with_their_password() {
+    let cluster = &sharded().await;
+    change_access(cluster, json!({"do": "enable"})).await;
+    let main = &GROUPS[0];
+    let ada = main.client(cluster, 1, &log_in(cluster, "ada").await);
+    let root = main.client(cluster, 1, &log_in(cluster, "root").await);
+    let mut bystander = root.websocket("/v1/observe").await;
+    let mut streams = Vec::new();
+    for query in ["", "?node=2", "?range=r"] {
+        streams.push(ada.websocket(&format!("/v1/observe{query}")).await);
+    }
+    let change = json!({"do": "set_password", "user": "ada", "password": "new"});
+    change_access(cluster, change).await;
+    main.send_as_root(cluster, "PUT", "/v1/kv/m", "rotated")
+        .await;
+    for stream in streams {
+        let messages = timeout(TIMEOUT, stream.collect::<Vec<_>>()).await.unwrap();
+        let mut texts = messages.iter().flatten().map(ToString::to_string);
+        assert!(!texts.any(|text| text.contains("rotated")));
+    }
+    assert_eq!(ada.get("/v1/observe").await.status, 401);
+    let mut next = async || timeout(TIMEOUT, bystander.next()).await.unwrap();
+    while !next()
+        .await
+        .unwrap()
+        .unwrap()
+        .to_string()
+        .contains("rotated")
+    {}
 }
 
 /// A lease token authorizes one lease. It must not work for a later lease with the same ID.

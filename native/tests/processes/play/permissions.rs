@@ -101,6 +101,27 @@ async fn open_streams_end_when_authentication_is_enabled() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn open_streams_end_when_their_password_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(dir.path(), 1);
+    protect(&play);
+    let root = client_of(&play, "root:pw");
+    wait_until_recorded(&root).await;
+    let mut streams = Vec::new();
+    for path in ["/v1/observe", "/v1/observe?range=main"] {
+        let mut stream = root.websocket(path).await;
+        assert!(stream.next().await.unwrap().unwrap().is_text());
+        streams.push(stream);
+    }
+    let change = r#"{"do":"set_password","user":"root","password":"new"}"#;
+    assert_eq!(root.post("/v1/access", change).await.status, 204);
+    for stream in streams {
+        timeout(TIMEOUT, stream.count()).await.unwrap();
+    }
+    assert_eq!(root.get("/v1/observe").await.status, 401);
+}
+
 /// Node 3 never learns that authentication is enabled, and is the only one to return.
 #[tokio::test(flavor = "multi_thread")]
 async fn recording_stays_protected_without_an_up_to_date_node() {

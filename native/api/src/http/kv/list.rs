@@ -1,6 +1,7 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
 use super::{large_page, limit_of, merged, read_path, take_fitting};
+use crate::auth::lease_token::LeaseToken;
 use crate::encoding::bytes;
 use crate::encoding::json::json;
 use crate::http::call::HttpCall;
@@ -37,6 +38,7 @@ pub struct Listing {
     revisions: BTreeMap<String, u64>,
     pub limit: usize,
     keys_only: bool,
+    lease_token: Option<LeaseToken>,
 }
 
 impl Listing {
@@ -67,6 +69,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         revisions: revisions(&query)?,
         limit,
         keys_only: query.flag("keys_only")?,
+        lease_token: call.lease_token,
     };
     let (_, listed) = groups.request(&call, &listing).await?;
     match listed {
@@ -153,7 +156,12 @@ pub async fn read(
         .run_in(group, origin)
         .await?
         .split();
-    let found = found.map_err(rejected)?;
+    let mut found = found.map_err(rejected)?;
+    if let Some(token) = listing.lease_token {
+        for item in found.items.iter_mut().filter(|item| !token.may_read(item)) {
+            item.value = Payload::default();
+        }
+    }
     let page = Page {
         items: found.items,
         more: found.more,
