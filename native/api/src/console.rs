@@ -49,13 +49,14 @@ impl Console {
 /// The headers that identify the caller of an admitted request to another node.
 pub(crate) fn credentials(group: &GroupHandle, caller: &Caller, request: &HeaderMap) -> HeaderMap {
     match caller {
-        Caller::Anonymous => HeaderMap::new(),
+        Caller::Anonymous => proxy_headers(&HeaderMap::new()),
         Caller::User(..) => proxy_headers(request),
         // The supervisor (`raftwerk play`) is root on this node, but its key is not passed on. So
         // present a token for the root user instead.
         Caller::Supervisor => {
             let token = group.proxy_token(&group.node.settings().access.root());
-            HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
+            let login = token.map(|token| (header::AUTHORIZATION, token));
+            proxy_headers(&HeaderMap::from_iter(login))
         }
     }
 }

@@ -4,6 +4,7 @@
 //! `methods` lists the supported methods. The messages are generated from `native/api/proto`. Every
 //! method reaches the store through [`EtcdCall`].
 
+mod audit;
 mod auth;
 mod cluster;
 mod encode;

@@ -75,6 +75,14 @@ pub struct ApiOptions {
     /// Authentication token TTL [default: 300].
     #[arg(long, value_name = "SECONDS", value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
     pub token_seconds: Option<u64>,
+    /// Also log the writes and deletes of keys with these prefixes, with the user, the address and
+    /// the revision. Values are never logged. Set it on all nodes.
+    #[arg(long, value_name = "PREFIXES", value_delimiter = ',')]
+    pub audit_prefixes: Vec<String>,
+    /// Allow enabling authentication although --listen has no TLS. Anyone who can reach that
+    /// address can then bypass authentication by posing as a node.
+    #[arg(long)]
+    pub trusted_network: bool,
     /// Resource limits.
     #[command(flatten)]
     pub bounds: LimitOptions,
@@ -121,6 +129,8 @@ pub struct NodeInfo {
     pub client_urls: Vec<String>,
     /// Whether `--client-ca` is set, so that users can log in without a password.
     pub accepts_client_certs: bool,
+    /// Whether authentication would protect nothing, because any client can use the peer routes.
+    pub lets_clients_pose_as_nodes: bool,
     /// Whether `--expect` is set, so that the cluster manages its own membership.
     pub autoscales: bool,
     /// How long range replicas may rely on the range map after the leader of `main` confirms it.

@@ -3,12 +3,14 @@
 mod connection;
 mod hangup;
 mod parse_errors;
+mod peer_port;
 mod permits;
 mod policy;
 mod socket;
 
 pub use connection::{FORWARDING_PATH, FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
 pub use hangup::Hangup;
+pub use peer_port::{NodesOnly, is_relayed, mark_relayed};
 pub use permits::Endless;
 pub use policy::ListenerPolicy;
 

@@ -2,6 +2,10 @@
 //!
 //! Many client libraries hide the text of an error, so the node's log must name the remedy.
 
+mod log;
+
+pub use log::RejectionLog;
+
 use crate::problem::ApiError;
 use parking_lot::Mutex;
 use raftwerk_wire::problem::ErrorKind;

@@ -31,8 +31,8 @@ pub(crate) use reasons::describe;
 pub(crate) use rejections::explain;
 pub(crate) use revalidation::CertifiedConnection;
 
+use crate::rejections::RejectionLog;
 use parking_lot::Mutex;
-use rejections::RejectionLog;
 use revalidation::CertifiedConnections;
 use std::fmt;
 use std::net::SocketAddr;

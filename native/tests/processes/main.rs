@@ -7,6 +7,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod audit;
 mod bootstrap;
 mod check;
 mod commands;

@@ -15,6 +15,7 @@ pub mod supervisor;
 #[cfg(test)]
 mod tests;
 
+use crate::auth::audit::FailedLogins;
 use crate::auth::lease_token::LeaseToken;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::Mutex;
@@ -49,8 +50,8 @@ pub(crate) enum Credentials {
     Token(String),
     /// A user name, a password, and the client's address.
     Password(String, String, Option<IpAddr>),
-    /// The common name of a verified client certificate.
-    Certificate(String),
+    /// The common name of a verified client certificate, and the client's address.
+    Certificate(String, Option<IpAddr>),
 }
 
 impl Credentials {
@@ -64,7 +65,7 @@ impl Credentials {
     ) -> Credentials {
         let Some(header) = header.filter(|header| !header.is_empty()) else {
             return common_name.map_or(Credentials::None, |name| {
-                Credentials::Certificate(name.into())
+                Credentials::Certificate(name.into(), from)
             });
         };
         let header = String::from_utf8_lossy(header);
@@ -81,7 +82,7 @@ impl Credentials {
     /// Whether these credentials stay valid for new requests after their user's password changes.
     pub fn survive_password_change(&self, access: &Access) -> bool {
         match self {
-            Credentials::Certificate(_) => true,
+            Credentials::Certificate(..) => true,
             // The expiry is ignored, because a stream may stay open for longer than its token
             // lasts.
             Credentials::Token(token) => {
@@ -124,6 +125,7 @@ pub(crate) struct Authenticator {
     /// real password was set. After a password change, the old entries no longer match. Each has
     /// the time of its latest attempt.
     rejected: Mutex<BTreeMap<(String, u64), u128>>,
+    failures: FailedLogins,
 }
 
 impl Authenticator {
@@ -134,10 +136,12 @@ impl Authenticator {
             token_seconds: token_seconds.unwrap_or(TOKEN_SECONDS),
             accepted: Mutex::default(),
             rejected: Mutex::default(),
+            failures: FailedLogins::default(),
         }
     }
 
-    /// Identifies a caller. Credentials are ignored while authentication is disabled.
+    /// Identifies a caller, and logs a failed login. Credentials are ignored while authentication
+    /// is disabled.
     ///
     /// # Errors
     /// The credentials are missing or invalid.
@@ -148,7 +152,18 @@ impl Authenticator {
     ) -> Result<Caller, AccessError> {
         match credentials {
             Credentials::Password(name, plaintext, from) if access.enabled => {
-                Box::pin(self.check_password(access, name, plaintext, from)).await
+                let checked = self.check_password(access, name.clone(), plaintext, from);
+                let result = Box::pin(checked).await;
+                if let (Err(AccessError::BadPassword), Some(from)) = (&result, from) {
+                    self.failures.record(access, &name, from);
+                }
+                result
+            }
+            Credentials::Certificate(ref name, Some(from))
+                if access.enabled && !access.users.contains_key(name) =>
+            {
+                self.failures.record(access, name, from);
+                self.recognize(access, credentials)
             }
             credentials => self.recognize(access, credentials),
         }
@@ -163,7 +178,7 @@ impl Authenticator {
         match credentials {
             _ if !access.enabled => Ok(Caller::Anonymous),
             Credentials::None => Err(AccessError::Anonymous),
-            Credentials::Certificate(name) => {
+            Credentials::Certificate(name, _) => {
                 let unknown = || {
                     AccessError::Denied(format!("the certificate's user {name:?} does not exist"))
                 };

@@ -10,13 +10,14 @@ use crate::encoding::json::json;
 use crate::http::checks::credentials;
 use crate::http::sign_in;
 use crate::http::sign_in::{ErrorStyle, Visit};
-use axum::extract::{Request, State};
+use axum::extract::{Extension, Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Access, Caller};
 use raftwerk_wire::access::{AccessError, Token};
 use raftwerk_wire::problem::ErrorKind;
@@ -144,10 +145,11 @@ impl SupervisorGate {
 /// password, which gets a token for the event stream.
 pub async fn console_token(
     State(gate): State<Arc<SupervisorGate>>,
+    Extension(remote): Extension<Arc<Remote>>,
     headers: HeaderMap,
 ) -> Response {
     let newest = Arc::clone(&gate.newest.borrow());
-    if let password @ Credentials::Password(..) = credentials(probe::PATH, &headers, None)
+    if let password @ Credentials::Password(..) = credentials(probe::PATH, &headers, Some(&remote))
         && let Ok(caller) = gate.logins.identify(&newest.access, password).await
         && let Ok(token) = gate.logins.token(&newest.access, &caller)
     {
@@ -174,7 +176,8 @@ pub async fn authenticate(
     }
     observe::restore_headers(&mut request);
     let error_style = ErrorStyle::of(&request);
-    let presented = credentials(request.uri().path(), request.headers(), None);
+    let remote = request.extensions().get::<Arc<Remote>>().map(Arc::as_ref);
+    let presented = credentials(request.uri().path(), request.headers(), remote);
     let newest = Arc::clone(&gate.newest.borrow());
     let result = async {
         let caller = gate.logins.identify(&newest.access, presented).await?;

@@ -162,7 +162,7 @@ async fn hashed(password: String, bcrypt: &str) -> Result<Password, Status> {
     Ok(hash_password(password).await?)
 }
 
-fn permission(message: Option<authpb::Permission>) -> Result<Permission, Status> {
+pub fn permission(message: Option<authpb::Permission>) -> Result<Permission, Status> {
     const MISSING: Status = Code::InvalidArgument.with_static("etcdserver: permission not given");
     let message = message.ok_or(MISSING)?;
     let right = access_level(message.perm_type).ok_or(MISSING)?;

@@ -3,7 +3,8 @@
 use super::encode::{Encode, encode};
 use super::errors::{BUSY, NO_LEADER, STOPPED, TOO_LARGE};
 use super::{
-    EtcdCall, auth, cluster, kv, lease, list, lock, maintenance, pb, probes, range_stream, watch,
+    EtcdCall, audit, auth, cluster, kv, lease, list, lock, maintenance, pb, probes, range_stream,
+    watch,
 };
 use crate::encoding::decoding;
 use crate::limits::ETCD_LEADERLESS_TIMEOUT;
@@ -182,20 +183,23 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         reject(NO_LEADER)
+    } else if let Some(describe) = audit::select(&call, method.gateway) {
+        let audited = async move {
+            let admitted = authenticate(call.clone()).await;
+            let execute = move |call: EtcdCall, requests| {
+                call.run_in_range(method.path, method.run, requests)
+            };
+            audit::run(call, admitted, describe, requests, execute).await
+        };
+        stream::once(audited).try_flatten().boxed()
     } else if (call.group.node.local_settings.may_require_auth() && !auth::recognize(&mut call))
         || call.names_range()
     {
         // The slow path, for a call that has to wait before it can run. Either the call's range
         // must be looked up, or `recognize` could not set the caller from the local copy of the
-        // users. If `recognize` succeeded, it has set `unconfirmed_settings`, and the call needs no
-        // `admit`.
+        // users.
         let admitted = async move {
-            let may_require_auth = call.group.node.local_settings.may_require_auth();
-            let call = if may_require_auth && call.unconfirmed_settings.is_none() {
-                auth::admit(call).await?
-            } else {
-                call
-            };
+            let call = authenticate(call).await?;
             call.run_in_range(method.path, method.run, requests).await
         };
         stream::once(admitted).try_flatten().boxed()
@@ -232,6 +236,14 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         Poll::Ready(response)
     });
     counted.boxed()
+}
+
+/// Identifies the caller, unless authentication is disabled or that is already done.
+async fn authenticate(mut call: EtcdCall) -> Result<EtcdCall, Status> {
+    if call.group.node.local_settings.may_require_auth() && !auth::recognize(&mut call) {
+        return auth::admit(call).await;
+    }
+    Ok(call)
 }
 
 /// Adapts a handler with one request and one prompt response.
@@ -392,7 +404,7 @@ async fn leaderless(call: &EtcdCall) {
     }
 }
 
-async fn first_request(mut requests: Messages) -> Result<Bytes, Status> {
+pub async fn first_request(mut requests: Messages) -> Result<Bytes, Status> {
     let missing = Code::Internal.with_static("the call has no request");
     requests.next().await.ok_or(missing)?
 }

@@ -10,7 +10,7 @@
 //! A node that has not yet learned that authentication is enabled admits everybody. So a read is
 //! checked again after it has executed, and the leader rejects anonymous writes.
 
-use super::lease_token;
+use super::{audit, lease_token};
 use crate::auth::login::{Authenticator, Credentials, supervisor};
 use crate::service::group::RequestContext;
 use crate::service::users::{RequiredAccess, Users};
@@ -18,6 +18,7 @@ use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
 use raftwerk_core::ReadPath;
+use raftwerk_net::listener::mark_relayed;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Caller, ROOT};
@@ -120,7 +121,9 @@ pub(crate) fn acts_as_node(request: &Request<Body>) -> bool {
 /// [`authenticate`] has replaced the client's credentials with a token.
 pub(crate) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
     let token = request.get(header::AUTHORIZATION).cloned();
-    HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
+    let mut headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
+    mark_relayed(&mut headers);
+    headers
 }
 
 /// A request's credentials: its `Authorization` header, or else its client certificate.
@@ -179,7 +182,8 @@ pub(crate) async fn authenticate(
             request.extensions.insert(scope);
             return Ok(Request::from_parts(request, body));
         }
-        let caller = users.identify(presented.clone(), required_access).await?;
+        let caller = users.identify(presented.clone(), required_access).await;
+        let caller = caller.inspect_err(|_| audit::record_denial(users, &request, &presented))?;
         if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &presented) {
             let token = HeaderValue::try_from(token).expect("a token is plain text");
             request.headers.insert(header::AUTHORIZATION, token);

@@ -1,8 +1,10 @@
 //! `/v1/leases`: grants, inspects, renews and revokes leases. A key is deleted when its lease ends.
 
+use super::audit::Audit;
 use super::call::HttpCall;
 use super::kv::{session_error, take_fitting, validation_error};
 use super::response::{HttpResult, no_content, with_range_header, with_revision_headers};
+use crate::auth::audit::Action;
 use crate::auth::lease_token::LeaseToken;
 use crate::encoding::json::json;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
@@ -146,14 +148,22 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
 }
 
 /// `DELETE /v1/leases/{id}`.
-pub async fn revoke(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+pub async fn revoke(
+    State(groups): State<Arc<GroupRouter>>,
+    audit: Audit,
+    request: Request<Body>,
+) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let revoke = RevokeLease(id(&call)?);
+    if let Some(entry) = &audit {
+        entry.set_actions(vec![Action::revoke_lease(revoke.0)]);
+    }
     let (group, revoked) = groups.request(&call, &revoke).await?;
-    with_range_header(
-        &group,
-        Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)),
-    )
+    let revoked = revoked.ok_or_else(unknown_lease)?;
+    if let Some(entry) = &audit {
+        entry.set_revision(revoked.revision);
+    }
+    with_range_header(&group, Ok(no_content(revoked.leader)))
 }
 
 /// The response to a grant or renewal. With authentication, it carries a token that can keep the

@@ -1,8 +1,10 @@
 //! `/v1/cluster/members` and `/v1/cluster/transfer`: membership changes and leadership transfer.
 
+use super::audit::Audit;
 use super::body;
 use super::call::HttpCall;
 use super::response::{HttpResult, with_revision_headers};
+use crate::auth::audit::Action;
 use crate::encoding::json::json;
 use crate::limits::{JSON_BODY_BYTES, MAX_NODE_ID};
 use crate::service::group::{GroupHandle, Served};
@@ -13,6 +15,7 @@ use crate::service::{ChangeSettings, Internal};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
+use raftwerk_net::listener::NodesOnly;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberList, TransferTo};
@@ -38,7 +41,12 @@ pub async fn list(State(main): State<Arc<GroupHandle>>) -> HttpResult {
 }
 
 /// `POST /v1/cluster/members`.
-pub async fn change(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+pub async fn change(
+    State(groups): State<Arc<GroupRouter>>,
+    audit: Audit,
+    request: Request<Body>,
+) -> HttpResult {
+    let is_for_nodes = request.extensions().get::<NodesOnly>().is_some();
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let requested: ChangeRequest = body::read(&call.body).map_err(|error| {
         let examples = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
@@ -46,12 +54,19 @@ pub async fn change(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
             format!("invalid membership change: {error}. Examples: {examples}"),
         )
     })?;
-    let (_, members) = groups.request(&call, &requested).await?;
-    Ok(respond(members))
+    // A node sends only its request to join.
+    if is_for_nodes && !matches!(requested.change, MemberChange::Add { .. }) {
+        return Err(NodesOnly::rejection());
+    }
+    submit(&groups, audit, &call, &requested).await
 }
 
 /// `DELETE /v1/cluster/members/{id}`, also with `?force=true`.
-pub async fn remove(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+pub async fn remove(
+    State(groups): State<Arc<GroupRouter>>,
+    audit: Audit,
+    request: Request<Body>,
+) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let Some(id) = call.id() else {
         return Err(ApiError::new(
@@ -61,8 +76,19 @@ pub async fn remove(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     };
     let force = call.parameters()?.strict_flag("force")?;
     let change = MemberChange::Remove { id: NodeId(id) };
-    let removal = ChangeRequest { change, force };
-    let (_, members) = groups.request(&call, &removal).await?;
+    submit(&groups, audit, &call, &ChangeRequest { change, force }).await
+}
+
+async fn submit(
+    groups: &GroupRouter,
+    audit: Audit,
+    call: &HttpCall,
+    requested: &ChangeRequest,
+) -> HttpResult {
+    if let Some(entry) = &audit {
+        entry.set_actions(vec![Action::members(requested)]);
+    }
+    let (_, members) = groups.request(call, requested).await?;
     Ok(respond(members))
 }
 

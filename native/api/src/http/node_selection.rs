@@ -10,6 +10,7 @@ use crate::service::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::Request;
 use raftwerk_kv::MAX_VALUE_BYTES;
+use raftwerk_net::listener::mark_relayed;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::ProxyRequest;
 use raftwerk_wire::client::HEADER_FORWARDED;
@@ -52,7 +53,8 @@ pub fn target_url(node: &LocalNode, request: &Request<Body>) -> Result<Option<St
 }
 
 /// Proxies a request to the node at `url`, without retries.
-pub async fn proxy(node: &LocalNode, url: String, request: Request<Body>) -> HttpResult {
+pub async fn proxy(node: &LocalNode, url: String, mut request: Request<Body>) -> HttpResult {
+    mark_relayed(request.headers_mut());
     let request = ProxyRequest::read(request, MAX_VALUE_BYTES).await?;
     let sent = request.send(&node.peers.client, &url, REQUEST_TIMEOUT + CONNECT_TIMEOUT);
     sent.await.map_err(|error| request.error(error))

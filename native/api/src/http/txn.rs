@@ -4,6 +4,7 @@
 //! [`LIST_BYTES`], keys are omitted and `more` is true. Keys are also omitted if the node has no
 //! memory for them. An error would be wrong then, because the transaction has already executed.
 
+use super::audit::Audit;
 use super::body;
 use super::call::HttpCall;
 use super::kv::{session_error, take_fitting, validation_error};
@@ -31,7 +32,11 @@ use std::sync::Arc;
 const NO_LEASE: i64 = 0;
 
 /// `POST /v1/txn`.
-pub async fn txn(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+pub async fn txn(
+    State(groups): State<Arc<GroupRouter>>,
+    audit: Audit,
+    request: Request<Body>,
+) -> HttpResult {
     let limits = limits(groups.node.request_limits.value_bytes);
     let call = HttpCall::read(request, TXN_BYTES.max(2 * limits.value_bytes)).await?;
     let text = call.body.clone();
@@ -44,7 +49,11 @@ pub async fn txn(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
             format!("invalid transaction: {error}. Example: {example}"),
         )
     })?;
-    let command = Command::Transaction(transaction(txn)?);
+    let transaction = transaction(txn)?;
+    if let Some(entry) = &audit {
+        entry.set_actions(groups.node.audit.transaction(&transaction));
+    }
+    let command = Command::Transaction(transaction);
     command
         .validate_within(limits)
         .map_err(|error| validation_error(&error))?;
@@ -73,6 +82,9 @@ pub async fn txn(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
             revision,
             results,
         } => {
+            if let Some(entry) = &audit {
+                entry.keep_branch(succeeded);
+            }
             // Reserve memory for the keys that were read. Those beyond `bytes_left` are omitted.
             let bytes_to_reserve = results_json_bound(&results).min(LIST_BYTES);
             let mut bytes_left = page_bytes(bytes_to_reserve).await;

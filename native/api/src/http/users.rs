@@ -1,7 +1,9 @@
 //! `/v1/tokens` and `/v1/access`: log in, and manage users and roles.
 
+use super::audit::Audit;
 use super::call::HttpCall;
 use super::response::HttpResult;
+use crate::auth::audit::Action;
 use crate::auth::login::hash_password;
 use crate::auth::login::secrets::random_secret;
 use crate::encoding::bytes::key_text;
@@ -67,7 +69,11 @@ fn listing(access: &Access) -> AccessList {
 }
 
 /// `POST /v1/access`.
-pub async fn change(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+pub async fn change(
+    State(groups): State<Arc<GroupRouter>>,
+    audit: Audit,
+    request: Request<Body>,
+) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
         // An empty password or key is what a script sends when its variable is unset.
@@ -116,6 +122,9 @@ pub async fn change(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
             Change::RevokePermission(role, key, end)
         }
     };
+    if let Some(entry) = &audit {
+        entry.set_actions(vec![Action::access(&change)]);
+    }
     let (_, outcome) = groups.request(&call, &ChangeAccess(change)).await?;
     outcome?;
     Ok(StatusCode::NO_CONTENT.into_response())

@@ -6,7 +6,7 @@ use crate::auth::login::supervisor;
 use crate::console::{observe, probe, stats};
 use crate::http::response::HttpResult;
 use crate::http::sign_in::{ErrorStyle, Visit};
-use crate::http::{checks, node_selection, sign_in, validation};
+use crate::http::{audit, checks, node_selection, sign_in, validation};
 use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_PER_CONNECTION};
 use crate::options::origin::Origin;
 use crate::options::{ApiOptions, NodeInfo, PageFn};
@@ -218,8 +218,10 @@ async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> Htt
     if has_waited && state.needs_authentication(&request) {
         request = Box::pin(checks::authenticate(&state.users, request)).await?;
     }
-    let request = validation::check(request).await?;
-    match node_selection::target_url(&state.node, &request)? {
+    let mut request = validation::check(request).await?;
+    let target_url = node_selection::target_url(&state.node, &request)?;
+    let entry = audit::open(&state.node.audit, &mut request);
+    let result = match target_url {
         // Responses outside `/v1/` are not charged to the memory budget here. The web UI's files
         // are static, and the etcd gateway charges each message itself.
         None if !request.uri().path().starts_with("/v1/") => Ok(next.run(request).await),
@@ -230,7 +232,11 @@ async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> Htt
         }
         // `?node=` selects another node.
         Some(url) => Box::pin(node_selection::proxy(&state.node, url, request)).await,
+    };
+    if let Some(entry) = entry {
+        audit::close(&entry, &result);
     }
+    result
 }
 
 impl HttpState {

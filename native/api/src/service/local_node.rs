@@ -4,6 +4,7 @@ use super::backup::pins::Pins;
 use super::backup::{BackupSchedule, Backups};
 use super::permits::NodePermits;
 use super::startup::Startup;
+use crate::auth::audit::AuditLog;
 use crate::auth::login::has_changed_password;
 use crate::forwarding::connection_pool::ConnectionPool;
 use crate::options::{ApiOptions, NodeInfo};
@@ -68,6 +69,9 @@ pub struct LocalNode {
     pub data: PathBuf,
     /// `--client-ca` is given.
     pub accepts_client_certs: bool,
+    /// See [`NodeInfo::lets_clients_pose_as_nodes`].
+    pub lets_clients_pose_as_nodes: bool,
+    pub audit: Arc<AuditLog>,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     has_expect_flag: bool,
     /// How long this node may serve its ranges after the leader of `main` last confirmed that the
@@ -112,6 +116,8 @@ impl LocalNode {
             findings: watch::Sender::default(),
             data: info.data.clone(),
             accepts_client_certs: info.accepts_client_certs,
+            lets_clients_pose_as_nodes: info.lets_clients_pose_as_nodes,
+            audit: Arc::new(AuditLog::new(&options.audit_prefixes)),
             has_expect_flag: info.autoscales,
             confirmed_for: info.confirmed_for,
             startup: Startup::default(),

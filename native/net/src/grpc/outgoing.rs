@@ -20,9 +20,9 @@ pub type Chunks = Box<dyn Iterator<Item = Bytes> + Send>;
 /// An encoded response message. Iterating over it yields its chunks.
 pub struct Outgoing {
     length: usize,
-    /// The whole message, if it is already encoded.
+    /// The start of the message, as far as it is already encoded.
     buffered: Option<Bytes>,
-    /// Otherwise, the iterator that produces it chunk by chunk.
+    /// The iterator that produces the rest chunk by chunk.
     chunks: Option<Chunks>,
     /// The memory that is reserved until the message is sent.
     pub reservation: Reservation,
@@ -88,6 +88,12 @@ impl Outgoing {
             holds_copy: length > COPY_BYTES,
             reservation: Reservation::default(),
         }
+    }
+
+    /// The next chunk, which stays in the message.
+    pub fn peek(&mut self) -> &[u8] {
+        self.buffered = self.next();
+        self.buffered.as_deref().unwrap_or_default()
     }
 
     /// The length of the whole message.

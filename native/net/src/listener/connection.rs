@@ -3,6 +3,7 @@
 use super::Protocols;
 use super::hangup::Hangup;
 use super::parse_errors::{ExplainErrors, ResponsePhase};
+use super::peer_port::NodesOnly;
 use super::permits::{ConnectionPermit, ConnectionState, Endless, Permits};
 use super::policy::{ListenerPolicy, Stream};
 use crate::grpc::{self, Code};
@@ -70,7 +71,7 @@ const PROBE_PATHS: [&str; 6] = [
 ];
 
 /// etcd also has a path for each check of `/livez` and `/readyz`.
-fn is_probe(path: &str) -> bool {
+pub(super) fn is_probe(path: &str) -> bool {
     PROBE_PATHS.contains(&path) || path.starts_with("/livez/") || path.starts_with("/readyz/")
 }
 
@@ -86,7 +87,7 @@ pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
 }
 
 /// Whether only another node may send this request.
-fn is_for_nodes<T>(request: &Request<T>) -> bool {
+pub(super) fn is_for_nodes<T>(request: &Request<T>) -> bool {
     matches!(
         request.uri().path(),
         "/v1/cluster/figures" | "/v1/cluster/ids" | "/v1/peer" | "/v1/propose"
@@ -116,6 +117,9 @@ impl http2::Service for Http2<'_> {
                        of the cluster";
             return stream::iter([Err(Code::Unavailable.with_static(message))]).boxed();
         };
+        if self.context.nodes_only && !NodesOnly::admits_call(&head) {
+            return stream::iter([Err(NodesOnly::rejection().into())]).boxed();
+        }
         let Context {
             permits,
             state,
@@ -175,6 +179,8 @@ struct Context {
     /// Whether all client permits were taken when the connection was accepted.
     was_accepted_over_limit: bool,
     probes_only: bool,
+    /// See [`NodesOnly`].
+    nodes_only: bool,
     routes: Router,
     phases: ShutdownPhases,
     /// Set once another node has upgraded this connection to forward requests over it.
@@ -206,6 +212,7 @@ pub async fn connection(
         },
         was_accepted_over_limit: state.has_reserved_permit(),
         probes_only: policy.probes_only,
+        nodes_only: !policy.accepts_plaintext_clients && matches!(stream, Either::Left(_)),
         state: Arc::clone(&state),
         routes,
         phases: phases.clone(),
@@ -344,6 +351,9 @@ impl Context {
     /// Admits a request of either HTTP version, and passes it to the routes.
     async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         request.extensions_mut().insert(Arc::clone(&self.remote));
+        if self.nodes_only {
+            request.extensions_mut().insert(NodesOnly);
+        }
         // A connection beyond the client limit holds a reserved permit, which serves only peers,
         // probes and operators. For any other request, it must first get a client permit.
         let is_admitted = !self.state.has_reserved_permit()
@@ -354,6 +364,8 @@ impl Context {
         } else if self.probes_only && !is_probe(request.uri().path()) {
             let message = format!("this port serves only {}", PROBE_PATHS.join(", "));
             ApiError::new(ErrorKind::NoSuchPath, message).into_response()
+        } else if self.nodes_only && !NodesOnly::admits(&request) {
+            NodesOnly::rejection().into_response()
         } else if !self.remote.may_use_node_routes && is_for_nodes(&request) {
             let message = "only nodes may send this request, on the --listen port and with a peer \
                        certificate if TLS is enabled. Nothing was done";

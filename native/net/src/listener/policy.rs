@@ -35,6 +35,8 @@ pub struct ListenerPolicy {
     pub probes_only: bool,
     /// Whether it serves `http://`.
     pub accepts_plaintext: bool,
+    /// Whether `http://` serves the client API, and not only nodes and probes.
+    pub accepts_plaintext_clients: bool,
     /// The certificates, if it serves `https://`.
     pub tls: Option<Arc<Tls>>,
     /// How long a connection may still take to begin a request once the listener is closing.
@@ -47,6 +49,7 @@ impl ListenerPolicy {
         accepts_nodes: true,
         probes_only: false,
         accepts_plaintext: true,
+        accepts_plaintext_clients: true,
         tls: None,
         last_request_grace: LAST_REQUEST_GRACE,
     };

@@ -20,7 +20,8 @@ pub struct TlsOptions {
     /// CA bundle for verifying client certificates.
     #[arg(long, value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
-    /// Require a client certificate on https:// addresses.
+    /// Require a client certificate on https:// addresses. An http:// --listen address then serves
+    /// only nodes, probes and metrics.
     #[arg(long, requires = "client_ca")]
     pub require_client_cert: bool,
     /// Certificate revocation lists (PEM or DER), one for each CA that issues client certificates.

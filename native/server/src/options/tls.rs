@@ -1,6 +1,6 @@
 //! Validates the TLS options, loads certificates, and warns about insecure configurations.
 
-use super::{NodeOptions, ValidOptions};
+use super::{ListenUrl, NodeOptions, ValidOptions};
 use crate::logging;
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::tls::{Sources, Tls, TlsOptions};
@@ -166,11 +166,18 @@ impl NodeOptions {
     pub(super) fn tls_warnings(&self) -> Vec<String> {
         if self.tls.require_client_cert {
             let plain = self.listen_urls().filter(|url| !url.tls);
-            let warning = |url| {
-                format!(
-                    "{url} serves keys to clients without a certificate, despite \
-                     --require-client-cert. Use https://, or --listen-metrics-urls for probes"
-                )
+            let warning = |url: ListenUrl| {
+                if url.address == self.listen {
+                    format!(
+                        "anyone who can reach {url} can impersonate a node, despite \
+                         --require-client-cert. Only TLS between nodes prevents that"
+                    )
+                } else {
+                    format!(
+                        "{url} serves keys to clients without a certificate, despite \
+                         --require-client-cert. Use https://, or --listen-metrics-urls for probes"
+                    )
+                }
             };
             return plain.map(warning).collect();
         }
@@ -181,6 +188,16 @@ impl NodeOptions {
         } else {
             Vec::new()
         }
+    }
+
+    /// Whether every client can bypass authentication by posing as a node: clients and peers share
+    /// a plaintext address on a network that is not declared trusted.
+    pub(super) fn lets_clients_pose_as_nodes(&self) -> bool {
+        let has_client_port = self.listen_urls().any(|url| url.address != self.listen);
+        !(self.listen_tls
+            || self.listen.ip().is_loopback()
+            || has_client_port
+            || self.api.trusted_network)
     }
 
     /// A warning if other machines can reach this node and it lacks TLS or authentication.
@@ -197,6 +214,8 @@ impl NodeOptions {
         let full_access = "read and change everything";
         let (missing, danger) = match (url.tls, has_auth) {
             (false, false) => ("TLS and authentication", full_access),
+            // A migration is unfinished while a node warns.
+            (false, true) if self.api.trusted_network && !self.tls.tls_migration => return None,
             // Peers connect to `--listen`, and without TLS they are not authenticated.
             (false, true) if url.address == self.listen => {
                 ("TLS", "impersonate a node without a password")
@@ -215,7 +234,6 @@ impl NodeOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::options::ListenUrl;
     use raftwerk_core::ClusterId;
 
     // Arguments for `exposure_warning`.
@@ -229,6 +247,35 @@ mod tests {
             ClusterId(7),
             vec![(NodeId(1), url.into())],
         )
+    }
+
+    fn plaintext(address: &str) -> ListenUrl {
+        let address = address.parse().unwrap();
+        ListenUrl {
+            address,
+            tls: false,
+        }
+    }
+
+    #[test]
+    fn each_remedy_keeps_clients_from_posing_as_nodes() {
+        let mut exposed = options("http://a:1");
+        exposed.listen = "0.0.0.0:1".parse().unwrap();
+        // Neither a migration nor a port for probes is a remedy.
+        exposed.tls.tls_migration = true;
+        exposed.listen_metrics_urls.push(plaintext("0.0.0.0:2"));
+        assert!(exposed.lets_clients_pose_as_nodes());
+        let remedies: [fn(&mut NodeOptions); 4] = [
+            |options| options.listen = "[::1]:1".parse().unwrap(),
+            |options| options.listen_tls = true,
+            |options| options.etcd_listen.push(plaintext("0.0.0.0:3")),
+            |options| options.api.trusted_network = true,
+        ];
+        for remedy in remedies {
+            let mut options = exposed.clone();
+            remedy(&mut options);
+            assert!(!options.lets_clients_pose_as_nodes());
+        }
     }
 
     #[test]
@@ -251,7 +298,11 @@ mod tests {
         options.tls.client_ca = Some("ca.pem".into());
         assert!(options.tls_warnings()[0].contains("add --require-client-cert"));
         options.tls.require_client_cert = true;
-        assert!(options.tls_warnings()[0].starts_with("http://127.0.0.1:7878 serves keys"));
+        options.etcd_listen.push(plaintext("127.0.0.1:2379"));
+        let warnings = options.tls_warnings();
+        assert!(warnings[0].contains("http://127.0.0.1:7878 can impersonate a node"));
+        assert!(warnings[1].starts_with("http://127.0.0.1:2379 serves keys"));
+        options.etcd_listen.clear();
         // A plaintext listener that serves only metrics and probes exposes no keys.
         options.listen_metrics_urls = options.listen_urls().collect();
         options.listen_tls = true;
@@ -288,11 +339,7 @@ mod tests {
         options.tls.require_peer_cert = false;
         options.tls.require_client_cert = true;
         assert_eq!(options.exposure_warning(AUTH_DISABLED), None);
-        let address = "0.0.0.0:2".parse().unwrap();
-        options.etcd_listen.push(ListenUrl {
-            address,
-            tls: false,
-        });
+        options.etcd_listen.push(plaintext("0.0.0.0:2"));
         assert!(
             options
                 .exposure_warning(AUTH_ENABLED)

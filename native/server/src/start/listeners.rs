@@ -28,6 +28,7 @@ pub fn open(
     options.listen = address;
     let primary_policy = ListenerPolicy {
         accepts_plaintext: !options.listen_tls,
+        accepts_plaintext_clients: !options.tls.require_client_cert,
         tls: tls.filter(|_| options.accepts_peer_tls()).cloned(),
         ..ListenerPolicy::OPEN
     };

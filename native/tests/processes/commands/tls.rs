@@ -267,6 +267,62 @@ fn probe_port_serves_no_keys() {
     );
 }
 
+/// Nodes 1 and 2 form a cluster over plaintext peer ports, and serve their clients at `@3` and `@4`.
+#[test]
+fn plaintext_peer_port_serves_no_clients_if_they_need_certificates() {
+    let cluster = Cluster::reserve_addresses(5);
+    let authority = Authority::new(cluster.directory(), "ca");
+    authority.sign("server");
+    authority.sign("client");
+    let tls = "--tls-cert server.pem --tls-key server.key --client-ca ca.pem --require-client-cert";
+    let first = "--listen @1 --initial-cluster 1=@1 --etcd-listen https://@3,http://@5";
+    let second = "--listen @2 --advertise @2 --join @1 --etcd-listen https://@4";
+    let _nodes = [(1, first), (2, second)]
+        .map(|(id, addresses)| cluster.launch_node(id, &format!("{addresses} {tls}")));
+    cluster.expect_log(1, "can impersonate a node");
+    cluster.expect_log(2, "joined the cluster");
+    let client = "--cacert ca.pem --cert client.pem --key client.key";
+    for command in ["put city Basel", "status --check"] {
+        let line = format!("{command} {client} --endpoint https://@4");
+        cluster.expect_cli(&line, SUCCESS);
+    }
+    cluster.expect_curl("http://@5/v1/kv/city", "Basel");
+
+    let rejection = "this port serves only nodes";
+    for request in [
+        "",
+        "v1/kv/city",
+        "v1/kv/city -X PUT",
+        "v1/kv/city -H via:1.1",
+        "v1/backup",
+        "v1/past",
+        "v3/kv/range -d {}",
+        "v1/cluster/members/2 -X DELETE",
+        r#"v1/cluster/members -d {"do":"remove","id":2}"#,
+    ] {
+        cluster.expect_curl(&format!("http://@1/{request}"), rejection);
+    }
+    for path in ["readyz", "health", "metrics", "v1/cluster"] {
+        cluster.expect_curl(&format!("http://@1/{path}"), "200 OK");
+    }
+    // Five zero bytes are an empty gRPC message.
+    write(cluster.directory().join("empty"), [0; 5]).unwrap();
+    let call = "--http2-prior-knowledge -H content-type:application/grpc --data-binary @empty";
+    for (method, status) in [
+        ("grpc.health.v1.Health/Check", 0),
+        ("etcdserverpb.KV/Txn", 9),
+    ] {
+        let line = format!("{call} http://@1/{method}");
+        cluster.expect_curl(&line, &format!("grpc-status: {status}"));
+    }
+
+    // Node 2 still reaches node 1 for its own clients.
+    let api = format!("{client} https://@4/v1");
+    cluster.expect_curl(&format!("{api}/kv/city?node=1"), "Basel");
+    cluster.expect_curl(&format!("{api}/past"), r#""node":1,"boot""#);
+    cluster.expect_curl(&format!("{WEBSOCKET} {api}/observe?node=1"), "101 Switch");
+}
+
 #[test]
 fn stalled_handshake_times_out() {
     let cluster = Cluster::reserve_addresses(4);

@@ -61,7 +61,7 @@ fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
     let lease = logins.lease_token(&access, &ada, LeaseToken::Holder(7), /* seconds */ 5);
     let tokens = [
         proxy,
-        relayed(Credentials::Certificate("ada".into())),
+        relayed(Credentials::Certificate("ada".into(), None)),
         relayed(Credentials::Password("ada".into(), String::new(), None)),
         lease.unwrap(),
     ]

@@ -1,0 +1,115 @@
+//! Selects the HTTP requests for the audit log, and reads their results from the responses.
+//!
+//! The middleware opens the entry. If a request needs parsing, its handler then adds the details.
+
+use super::query::{self, QueryParams};
+use super::response::HttpResult;
+use crate::auth::audit::{Action, AuditLog, Entry, Outcome};
+use crate::auth::login::Credentials;
+use crate::service::users::Users;
+use axum::Extension;
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Method, Request, StatusCode, Uri};
+use raftwerk_kv::Keys;
+use raftwerk_net::listener::is_relayed;
+use raftwerk_net::tls::Remote;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_REVISION};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::HEADER_RANGE;
+use std::sync::Arc;
+
+/// The extractor with which a handler adds details. It is `None` unless the request is logged.
+pub type Audit = Option<Extension<Arc<Entry>>>;
+
+/// Opens the entry of an authenticated request, if it needs one, and adds it as an extension.
+pub fn open(log: &Arc<AuditLog>, request: &mut Request<Body>) -> Option<Arc<Entry>> {
+    let actions = actions(log, request.method(), request.uri())?;
+    let remote = request.extensions().get::<Arc<Remote>>()?;
+    if remote.may_use_node_routes && is_logged_by_sender(request.uri(), request.headers()) {
+        return None;
+    }
+    let caller = request.extensions().get().unwrap_or(&Caller::Anonymous);
+    let entry = Arc::new(log.open(caller, remote, actions));
+    if let Some(range) = request.headers().get(HEADER_RANGE) {
+        entry.set_range(range.as_bytes());
+    }
+    request.extensions_mut().insert(Arc::clone(&entry));
+    Some(entry)
+}
+
+/// Records the result of a request.
+pub fn close(entry: &Entry, result: &HttpResult) {
+    let status = match result {
+        Ok(response) => response.status().as_u16(),
+        Err(error) => error.kind().status(),
+    };
+    entry.set_outcome(outcome(status));
+    let Ok(response) = result else { return };
+    let header = |name| response.headers().get(name)?.to_str().ok();
+    if let Some(revision) = header(HEADER_REVISION).and_then(|text| text.parse().ok()) {
+        entry.set_revision(revision);
+    }
+    if let Some(range) = header(HEADER_RANGE) {
+        entry.set_range(range.as_bytes());
+    }
+}
+
+/// Records a request that was not admitted to its route, if its sender is a user.
+pub fn record_denial(users: &Users, request: &Parts, presented: &Credentials) {
+    let log = &users.node.audit;
+    if let Some(actions) = actions(log, &request.method, &request.uri)
+        && let Some(remote) = request.extensions.get::<Arc<Remote>>()
+        && let Some((caller, _)) = users.recognize(presented.clone())
+    {
+        let entry = log.open(&caller, remote, actions);
+        entry.set_outcome(outcome(ErrorKind::Denied.status()));
+    }
+}
+
+fn outcome(status: u16) -> Outcome {
+    match StatusCode::from_u16(status) {
+        Ok(code) if code.is_success() => Outcome::Done,
+        Ok(code) if !ErrorKind::Unrecognized(status).may_have_executed() => {
+            Outcome::Rejected(code.to_string())
+        }
+        _ => Outcome::Unknown,
+    }
+}
+
+/// Whether another node has passed the request on for its client. Nodes do that on only two of the
+/// audited routes, so the headers hide no other request.
+fn is_logged_by_sender(uri: &Uri, headers: &HeaderMap) -> bool {
+    match uri.path() {
+        "/v1/backup" => headers.contains_key(HEADER_FORWARDED),
+        path => path.starts_with("/v1/kv/") && is_relayed(headers),
+    }
+}
+
+/// What a request does, as far as its URL tells. `None` if it is not logged.
+fn actions(log: &AuditLog, method: &Method, uri: &Uri) -> Option<Vec<Action>> {
+    let path = uri.path();
+    let query = || QueryParams::read(uri.query().unwrap_or_default()).ok();
+    let action = match (method.as_str(), path) {
+        ("GET", "/v1/backup") => Action::backup(),
+        ("POST", "/v1/access") => Action::new("change users or roles"),
+        ("POST", "/v1/cluster/members") => Action::new("change the members"),
+        ("POST", "/v1/compact") => Action::compact(query()?.number("revision").ok()?),
+        ("POST", "/v1/restore") => match query()?.text("do").ok()?? {
+            step @ ("begin" | "finish" | "abort") => Action::new(format!("{step} a restore")),
+            "recover" => Action::new("begin a recovery"),
+            _ => return None,
+        },
+        ("DELETE", _) if path.starts_with("/v1/cluster/members/") => Action::new("remove a member"),
+        _ if !log.has_prefixes() => return None,
+        ("POST", "/v1/txn") => return Some(Vec::new()),
+        ("PUT", _) if path.starts_with("/v1/kv/") => log.put(&query::key(path).ok()?)?,
+        ("DELETE", _) if path.starts_with("/v1/kv/") => {
+            log.delete(&Keys::One(query::key(path).ok()?.into()))?
+        }
+        ("DELETE", _) if path.starts_with("/v1/leases/") => return Some(Vec::new()),
+        _ => return None,
+    };
+    Some(vec![action])
+}
