@@ -112,18 +112,15 @@ impl Component for Console {
 /// A notice if the metrics are missing, stale, or not from the time being viewed.
 fn note(props: &ConsoleProps) -> Option<String> {
     let cached = &props.stats;
-    let Some(metrics) = &cached.stats else {
+    if cached.stats.is_none() {
         return cached.error.clone();
-    };
+    }
     if let Some(age) = cached.age_if_stale() {
         let reason = cached.error.as_deref().unwrap_or_default();
         return Some(t!("console.metrics_old", age, reason));
     }
-    if props.live_timeline.cursor.is_some() {
-        return Some(t!("console.metrics_current").to_string());
-    }
-    let has_node_without_metrics = metrics.nodes.iter().any(|node| node.older);
-    has_node_without_metrics.then(|| t!("console.metrics_older").to_string())
+    let cursor = props.live_timeline.cursor;
+    cursor.map(|_| t!("console.metrics_current").to_string())
 }
 
 /// The address of a node's console. Addresses come from the cluster, so other schemes are not linked.

@@ -322,24 +322,9 @@ async fn user_sees_only_readable_keys() -> Result<()> {
 }
 
 #[tokio::test]
-async fn older_server_and_lost_quorum_are_reported() -> Result<()> {
+async fn lost_quorum_is_reported() -> Result<()> {
     let (_play, url, browser) = open(cluster()?).await?;
     cli(&url, &["put", "user/1", "Ada"])?;
-    // Simulate an older server, which lacks these routes, by redirecting them to an unknown path.
-    let older = "window.real = fetch; \
-        window.fetch = (path, init) => real(path.replace(/v1.(browse|versions)/, 'v1/unknown'), init)";
-    browser.script(older).await?;
-    wait_for_keys(&browser, &["city", "user/1"]).await?;
-    browser
-        .wait_for_text(".keys .note", "older version")
-        .await?;
-    open_row(&browser, "user/1").await?;
-    wait_for_texts(&browser, "#data-now pre", &["Ada"]).await?;
-    browser
-        .wait_for_text("#data-versions", "older version")
-        .await?;
-
-    browser.script("window.fetch = real").await?;
     let survivor = leader(&url)?;
     for node in (1..=3).filter(|node| *node != survivor) {
         inject_fault(&browser, "crash", node).await?;

@@ -76,11 +76,7 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
                 Some(href) => html! { <a {href} title={t!("console.open_node")}>{ address }</a> },
                 None => address,
             },
-            // `older` means that the node's version is too old to report metrics.
-            text(match node.older {
-                true => t!("console.older", version = node.version),
-                false => node.version.clone(),
-            }),
+            text(node.version.clone()),
             text(lag(newest, card).map(grouped).unwrap_or_default()),
             bytes(node.disk_used),
             bytes(node.disk_free),

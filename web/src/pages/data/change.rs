@@ -57,8 +57,6 @@ impl Change {
         let revision = self.revision;
         // Revision 0 means that the key must not exist yet.
         let lease = match (self.expiry, self.lease) {
-            // The key exists, so keep its lease. Do so even if no lease is known, because older
-            // servers do not report leases.
             (Expiry::Unchanged, _) if revision > 0 => "&lease=keep".to_string(),
             (Expiry::Never, _) | (_, None) => String::new(),
             (_, Some(lease)) => format!("&lease={lease}"),

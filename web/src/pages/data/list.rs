@@ -210,7 +210,6 @@ impl ListResult {
         );
         let is_paginated = page.more || before > 0;
         match (query.search.is_empty(), is_paginated) {
-            _ if page.is_legacy => t!("data.keys_part", part),
             (true, false) => all,
             (true, true) => t!("data.part_of", part, all),
             (false, false) => t!("data.found_among", count = grouped(end), all),
@@ -315,9 +314,6 @@ impl ListResult {
         };
         html! { <>
             { staleness(page) }
-            if page.is_legacy {
-                <p class="note">{ t!("data.older_node") }</p>
-            }
             if page.entries.is_empty() { { self.empty_notice(props) } } else { { rows } }
             <div class="row foot">
                 <p id="data-count" class="grow" role="status">

@@ -1,7 +1,6 @@
 //! The Data tab's queries, which are fetched once or polled.
 //!
-//! If no quorum confirms a read, the node's local copy is shown and marked as stale. Older servers support
-//! only a flat key list, which is used as a fallback.
+//! If no quorum confirms a read, the node's local copy is shown and marked as stale.
 
 use super::bytes::decode;
 use crate::base::browser::{document, real_now};
@@ -113,9 +112,6 @@ pub struct Page {
     /// The node that served a stale read, if no quorum confirmed it.
     #[serde(skip)]
     pub stale: Option<String>,
-    /// Whether this is the flat key list of an older server.
-    #[serde(skip)]
-    pub is_legacy: bool,
 }
 
 /// A failed query.
@@ -140,10 +136,8 @@ pub type QueryResult = Result<Rc<Page>, QueryError>;
 #[derive(Default)]
 pub struct Query {
     path: String,
-    /// The equivalent path on an older server. Queries without one also never fall back to a stale read.
-    fallback_path: Option<String>,
-    /// Set if the query is about a single key.
-    key: Option<Vec<u8>>,
+    /// Whether to fall back to a stale read without a quorum.
+    allows_stale: bool,
     cursor: Option<String>,
     range: Option<String>,
     /// Polling stops when this can no longer be upgraded, because the [`PollHandle`] was dropped.
@@ -154,10 +148,10 @@ impl Query {
     /// Lists a page of entries. `params` holds extra query parameters.
     #[must_use]
     pub fn list(prefix: &[u8], params: &str, cursor: Option<String>) -> Query {
-        let query = format!("limit={PAGE_SIZE}&prefix={}", encode_bytes(prefix));
+        let prefix = encode_bytes(prefix);
         Query {
-            path: format!("v1/browse?{query}{params}"),
-            fallback_path: Some(format!("v1/kv?{query}")),
+            path: format!("v1/browse?limit={PAGE_SIZE}&prefix={prefix}{params}"),
+            allows_stale: true,
             cursor,
             ..Query::default()
         }
@@ -179,9 +173,7 @@ impl Query {
         let name = encode_bytes(key);
         Query {
             path: format!("v1/versions?key={name}&revision={revision}&{params}"),
-            // The first key with this prefix is the key itself, if it exists.
-            fallback_path: Some(format!("v1/kv?limit=1&prefix={name}&revision={revision}")),
-            key: Some(key.to_vec()),
+            allows_stale: true,
             ..Query::default()
         }
     }
@@ -208,7 +200,7 @@ impl Query {
     pub async fn fetch(&self) -> QueryResult {
         let mut page = self.read(self.cursor.as_deref()).await?;
         for _ in 1..MAX_REQUESTS_PER_PAGE {
-            let is_short = page.next.is_some() && !page.is_legacy && page.entries.len() < PAGE_SIZE;
+            let is_short = page.next.is_some() && page.entries.len() < PAGE_SIZE;
             if !is_short || !self.is_polled() {
                 break;
             }
@@ -224,27 +216,21 @@ impl Query {
         self.poll_handle.strong_count() > 0
     }
 
-    /// Sends one request, and retries with the legacy route or as a stale read if needed.
+    /// Sends one request, and retries as a stale read if needed.
     async fn read(&self, cursor: Option<&str>) -> Result<Page, QueryError> {
-        let mut path = &self.path;
-        let mut is_legacy = false;
+        let path = &self.path;
         let mut is_stale = false;
         let cursor = cursor.map_or(String::new(), |cursor| format!("&next={cursor}"));
         let reply = loop {
             let read = if is_stale { "&read=stale" } else { "" };
             let reply = self.get(format!("{path}{cursor}{read}")).await?;
             let is_busy = || problem(&reply).kind == ErrorKind::Overloaded.name();
-            match (reply.status, &self.fallback_path) {
-                (200, _) => break reply,
-                // An older server does not support this query, so retry with its legacy route.
-                (404 | 409, Some(fallback)) if !is_legacy => {
-                    path = fallback;
-                    is_legacy = true;
-                }
+            match reply.status {
+                200 => break reply,
                 // Without a quorum, retry as a stale read. An overloaded server may still have its
                 // quorum, so that error is returned instead.
-                (503 | 504, Some(_)) if !is_stale && !is_busy() => is_stale = true,
-                (status, _) => {
+                503 | 504 if self.allows_stale && !is_stale && !is_busy() => is_stale = true,
+                status => {
                     let message = describe_problem(&reply);
                     return Err(QueryError { status, message });
                 }
@@ -256,14 +242,8 @@ impl Query {
         })?;
         let items = std::mem::take(&mut page.items).into_iter();
         page.entries = items.map(Entry::decoded).collect();
-        // The legacy route searches by prefix, so it may have returned a longer key instead.
-        if let Some(key) = self.key.as_ref().filter(|_| is_legacy) {
-            page.entries.retain(|entry| entry.name == *key);
-            page.more = false;
-        }
         page.stale = is_stale.then(|| reply.node.unwrap_or_default());
         page.range = reply.range;
-        page.is_legacy = is_legacy;
         Ok(page)
     }
 

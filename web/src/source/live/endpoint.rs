@@ -9,11 +9,10 @@
 
 mod selection;
 
-use super::requests::{Request, encode, problem};
+use super::requests::{Request, encode};
 use super::{browser_now, http};
 use crate::base::browser::{document, find, real_now, store, stored};
 use crate::base::text::t;
-use raftwerk_wire::problem::ErrorKind;
 use selection::{HOME, Probe, Selection};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -356,12 +355,7 @@ async fn probe_once(target: &Target) -> Probe {
         body: None,
     };
     match http::send_to(target, &request).await {
-        // Releases up to 0.6.0 lack the route.
-        Ok(reply)
-            if reply.status == 204 || problem(&reply).error_kind() == ErrorKind::NoSuchPath =>
-        {
-            Probe::Standalone(None)
-        }
+        Ok(reply) if reply.status == 204 => Probe::Standalone(None),
         Ok(reply) => serde_json::from_str(&reply.body)
             .map(Probe::Node)
             .or_else(|_| serde_json::from_str(&reply.body).map(Probe::Standalone))

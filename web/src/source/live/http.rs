@@ -87,8 +87,7 @@ pub async fn value(key: String, node: u64) -> String {
     }
 }
 
-/// Fetches the nodes' recent history. Returns `None` if the request fails or the server lacks the
-/// route.
+/// Fetches the nodes' recent history. Returns `None` if the request fails.
 pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
     serde_json::from_str(&fetch_history_json(window).await?).ok()
 }
@@ -128,7 +127,6 @@ pub async fn fault(fault: &Chaos, required: &[u64]) -> Result<(), String> {
     let reply = send(&request).await?;
     let problem = problem(&reply);
     let are_optional = |failed: &[u64]| !failed.iter().any(|node| required.contains(node));
-    // Releases up to 0.7.0 do not list the nodes, so a required one may have failed.
     let is_sufficient = problem.error_kind() == ErrorKind::NotEverywhere
         && !required.is_empty()
         && problem.nodes.as_deref().is_some_and(are_optional);

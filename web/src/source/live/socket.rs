@@ -1,7 +1,6 @@
 //! The WebSocket to `v1/observe`, at the address in use.
 //!
 //! The UI requests each batch after it has read the previous one, which provides backpressure.
-//! Older servers ignore the requests and stream every report.
 
 use super::reader::{Batch, Reader};
 use super::requests::encode;
@@ -113,9 +112,7 @@ impl Socket {
                 let _ = receiver.close();
                 return;
             }
-            if batch.is_batch {
-                request_batch();
-            }
+            request_batch();
             on_message(SocketEvent::Message(batch));
         });
         // An error is always followed by a close.

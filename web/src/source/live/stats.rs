@@ -134,7 +134,6 @@ impl CachedStats {
             for node in new.nodes.iter_mut().filter(|node| node.version.is_empty()) {
                 if let Some(before) = old.nodes.iter().find(|before| before.id == node.id) {
                     node.version = before.version.clone();
-                    node.older = before.older;
                 }
             }
         }
@@ -234,7 +233,7 @@ async fn fetch(poller: Handle<Poller>) {
                     info = fetch_info().await.unwrap_or(info);
                     next_poll = real_now() + LOGIN_CHECK_INTERVAL;
                 }
-                // The server is too old to have this route.
+                // This server is not a cluster.
                 404 => next_poll = NEVER,
                 _ if problem(&reply).error_kind() == ErrorKind::OtherCluster => {
                     endpoint::on_other_cluster()

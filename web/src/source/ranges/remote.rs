@@ -394,7 +394,6 @@ async fn request_ranges(method: &'static str, body: Option<String>) -> Result<St
         .map_err(UserError::new)?;
     match reply.status {
         200..=299 => Ok(reply.body),
-        404 if method == "GET" => Err(UserError::new("this server does not support ranges")),
         _ => Err(UserError::new(describe_problem(&reply))),
     }
 }

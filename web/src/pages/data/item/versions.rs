@@ -48,9 +48,6 @@ fn compaction_notice(history: &Page) -> String {
     // The last entry is the oldest that is left. A key's versions count from 1, so a higher
     // version number means that earlier ones were compacted.
     let lost = match history.entries.last() {
-        _ if history.is_legacy => {
-            return t!("data.no_history").to_string();
-        }
         None if compacted > 0 => t!("data.lost_if_any").to_string(),
         Some(last) if last.is_deletion() => t!("data.lost_earlier").to_string(),
         Some(last) if last.version == 2 => t!("data.lost_first").to_string(),
