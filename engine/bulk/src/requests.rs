@@ -5,7 +5,7 @@
 
 use crate::{Bytes, Error, Request, Response, Transport};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::problem::{self, ErrorKind};
 use raftwerk_wire::transaction::{Condition, Step, Txn};
 use serde::de::DeserializeOwned;
 
@@ -102,10 +102,7 @@ pub async fn send(transport: &impl Transport, request: &Request) -> Sent {
         let result = transport.send(request).await;
         if let Err(problem) = &result {
             let kind = problem.error_kind();
-            // A proxy may have passed the request on before it failed.
-            may_have_executed |= kind.may_have_executed()
-                || kind.status() == 502
-                || matches!(kind, ErrorKind::Unrecognized(500..));
+            may_have_executed |= problem::may_have_executed(problem.status, Some(problem));
             failures += 1;
             let is_transient =
                 kind.status() >= 500 && !matches!(kind, Corrupt | NoSpace | Restoring);

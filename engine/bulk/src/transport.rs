@@ -17,7 +17,8 @@ pub trait Transport {
     /// Sends a request. It must not resend a write that may have been executed.
     ///
     /// # Errors
-    /// The server's error, or `outcome_unknown` if there was no response.
+    /// The server's error, which has no kind if it came from a proxy, or `outcome_unknown` if there
+    /// was no response.
     async fn send(&self, request: &Request) -> Result<Response, Problem>;
 
     /// Waits before a retry, after this many consecutive failures. Returns false to give up.

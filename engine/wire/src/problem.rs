@@ -205,12 +205,21 @@ kinds! {
     Timeout = 504 "timeout": "A linearizable read timed out. It is safe to retry.",
 }
 
+/// Whether a request may have been executed, or may still be, despite an error response with this
+/// status and body. Otherwise this attempt certainly had no effect.
+///
+/// An error without a kind comes from a proxy, which may have passed the request on.
+#[must_use]
+pub fn may_have_executed(status: u16, body: Option<&Problem>) -> bool {
+    let is_from_node = body.is_some_and(|problem| !problem.kind.is_empty());
+    status >= 500 && !(is_from_node && matches!(status, 502 | 503))
+}
+
 impl ErrorKind {
-    /// Whether the request may have been executed, or may still be. After every other kind, this
-    /// attempt certainly had no effect.
+    /// [`may_have_executed`] for an error that a node has sent.
     #[must_use]
     pub fn may_have_executed(self) -> bool {
-        matches!(self.status(), 500 | 504)
+        may_have_executed(self.status(), Some(&Problem::new(self, "")))
     }
 
     /// Whether the request had no effect, and the next leader may serve it.
@@ -272,6 +281,32 @@ mod tests {
             assert_eq!(Problem::new(kind, "").error_kind(), kind);
             let is_retried = kind.is_retryable_at_next_leader() || kind.is_transient();
             assert!(!(is_retried && kind.may_have_executed()), "{kind:?}");
+        }
+    }
+
+    #[test]
+    fn outcomes_match_the_retry_table_of_the_manual() {
+        let manual = include_str!("../../../docs/use/guarantees.md");
+        let is_unknown = |result: &str| {
+            let row = manual.split_once(&format!("\n| {result} | ")).unwrap().1;
+            assert!(row.starts_with("Unknown") || row.starts_with("No |"));
+            row.starts_with("Unknown")
+        };
+        for &kind in ErrorKind::ALL {
+            let row = match kind.status() {
+                400..500 => "4xx",
+                502 | 503 => "502 or 503",
+                500 | 504 => "500, 504, a timeout or a broken connection",
+                status => panic!("the table has no row for {status}"),
+            };
+            assert_eq!(kind.may_have_executed(), is_unknown(row), "{kind:?}");
+        }
+        for body in [None, Some(&Problem::default())] {
+            assert_eq!(may_have_executed(413, body), is_unknown("4xx"));
+            for status in 500..600 {
+                let expected = is_unknown("5xx without a `kind` field");
+                assert_eq!(may_have_executed(status, body), expected);
+            }
         }
     }
 

@@ -23,7 +23,7 @@ use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_server::options::urls::complete;
 use raftwerk_wire::client::{HEADER_CLUSTER, Problem};
-use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::problem::{ErrorKind, may_have_executed};
 use raftwerk_wire::ranges::HEADER_RANGE;
 use serde::de::DeserializeOwned;
 use std::fmt::Display;
@@ -376,7 +376,7 @@ impl Endpoints {
             }
             Ok(response) => (
                 failure_from_response(&response),
-                may_have_executed(&response),
+                may_have_executed(response.status.as_u16(), problem(&response).as_ref()),
                 self.is_transient(&response),
             ),
             Err(err) => {
@@ -486,22 +486,12 @@ fn check_port(url: &str) -> Result<(), Failure> {
     Err(Failure::new("bad_endpoint", message))
 }
 
-/// Whether the status proves that a node did not execute the request.
+/// Whether the status says that another attempt, or another node, may serve the request.
 fn had_no_effect(status: StatusCode) -> bool {
     matches!(
         status,
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::MISDIRECTED_REQUEST
     )
-}
-
-/// Whether a write may have taken effect despite this error response.
-fn may_have_executed(response: &Response) -> bool {
-    // After a 5xx status, only a Raftwerk error body can prove that nothing was written. A proxy may
-    // have forwarded the write before it gave up. `Timeout` means that only a read has timed out.
-    let is_ruled_out = problem(response).is_some_and(|problem| {
-        had_no_effect(response.status) || problem.error_kind() == ErrorKind::Timeout
-    });
-    response.status.is_server_error() && !is_ruled_out
 }
 
 /// Parses a node's error body. Returns `None` if the error came from something else, such as a

@@ -3,7 +3,7 @@
 use super::query::{Entry, LATEST_REVISION, Query};
 use crate::base::text::t;
 use crate::source::live::http::{send_bytes, send_to_range};
-use crate::source::live::requests::{Request, describe_problem, encode_bytes, is_outcome_unknown};
+use crate::source::live::requests::{Request, describe_problem, encode_bytes};
 use raftwerk_wire::lease::LeaseTime;
 use std::rc::Rc;
 
@@ -140,7 +140,7 @@ impl Change {
                 Some(ended) => Outcome::Conflict(ended),
                 None => Outcome::Failed(describe_problem(&reply)),
             },
-            _ if is_outcome_unknown(&reply) => unknown_outcome(describe_problem(&reply)),
+            _ if reply.may_have_executed() => unknown_outcome(describe_problem(&reply)),
             _ => Outcome::Failed(describe_problem(&reply)),
         }
     }

@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
-use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::problem::{ErrorKind, may_have_executed};
 
 /// The faults that implement an action on a real cluster, in order.
 ///
@@ -207,6 +207,14 @@ pub struct Reply {
     pub range: Option<String>,
 }
 
+impl Reply {
+    /// Whether a write may have been applied despite this error.
+    #[must_use]
+    pub fn may_have_executed(&self) -> bool {
+        may_have_executed(self.status, Some(&problem(self)))
+    }
+}
+
 /// An operation's result text, and its status: `ok`, `failed` or `unknown`.
 pub type Outcome = (String, &'static str);
 
@@ -235,16 +243,9 @@ pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
         (_, 200..=299) => (t!("outcome.done", from, revision), "ok"),
         // A write that timed out may still be applied, whereas a read has no effect.
         (Op::Get { .. }, _) => (describe_problem(reply), "failed"),
-        _ if is_outcome_unknown(reply) => (describe_problem(reply), "unknown"),
+        _ if reply.may_have_executed() => (describe_problem(reply), "unknown"),
         _ => (describe_problem(reply), "failed"),
     }
-}
-
-/// Whether a failed write may have been applied. A proxy returns 500 or 502 if the node dies during the
-/// request.
-#[must_use]
-pub fn is_outcome_unknown(reply: &Reply) -> bool {
-    matches!(reply.status, 500 | 504) || reply.status == 502 && problem(reply).kind.is_empty()
 }
 
 /// The outcome after a timeout or a broken connection. A write may still have been applied.
@@ -394,7 +395,9 @@ mod tests {
         assert_eq!(no_response_outcome(&get, "no response in 6 s").1, "failed");
         assert_eq!(parse_outcome(&write(), &reply(504, "")).1, "unknown");
         assert_eq!(parse_outcome(&write(), &reply(502, "")).1, "unknown");
-        assert_eq!(parse_outcome(&write(), &reply(503, "")).1, "failed");
+        assert_eq!(parse_outcome(&write(), &reply(503, "")).1, "unknown");
+        let no_leader = r#"{"status":503,"kind":"no_leader","detail":""}"#;
+        assert_eq!(parse_outcome(&write(), &reply(503, no_leader)).1, "failed");
         assert_eq!(parse_outcome(&write(), &reply(200, "{}")).1, "ok");
     }
 

@@ -89,15 +89,11 @@ impl Transport for Client {
                 range: reply.range,
             });
         }
-        let problem = problem(&reply);
-        // A proxy's error page does not say whether the node received the request.
+        let mut problem = problem(&reply);
+        // A proxy's error page has no such fields.
         if problem.kind.is_empty() {
-            let kind = if request.is_write {
-                ErrorKind::OutcomeUnknown
-            } else {
-                ErrorKind::Unrecognized(reply.status)
-            };
-            return Err(Problem::new(kind, describe_problem(&reply)));
+            problem.status = reply.status;
+            problem.detail = describe_problem(&reply);
         }
         Err(problem)
     }

@@ -5,7 +5,7 @@
 //! time that node wakes up.
 
 use crate::source::live::http::{HttpError, not_sent, send_large, send_to_range};
-use crate::source::live::requests::{Reply, Request, is_outcome_unknown, problem};
+use crate::source::live::requests::{Reply, Request, problem};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
@@ -83,7 +83,7 @@ impl ClientSession {
                 sequence: 1,
                 is_pending: false,
             }),
-            Err(_) if is_outcome_unknown(&reply) => Err(not_sent()),
+            Err(_) if reply.may_have_executed() => Err(not_sent()),
             Err(_) => Err(reply),
         }
     }
