@@ -4,6 +4,7 @@
 //! Nodes record notable events and periodic samples of their state. A node's state between two
 //! samples is reconstructed from its events ([`update`]).
 
+mod redaction;
 mod window;
 
 pub use window::Window;

@@ -1,7 +1,7 @@
 //! The Share popover: the link, a note on the current event, and saving and opening files.
 
 use crate::app::files::{self, OpenResult};
-use crate::base::browser::can_copy;
+use crate::base::browser::{can_copy, find};
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::cluster::Capabilities;
@@ -109,6 +109,7 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
             }
         })
     };
+    let can_record = !props.caps.is_simulated() && !props.recorded;
     let on_file = props.on_file.clone();
     let onchange = Callback::from(move |event: Event| {
         let input = event.target_unchecked_into::<HtmlInputElement>();
@@ -122,12 +123,18 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
         <div class="row">
             if props.caps.is_simulated() {
                 <button id="save-run" onclick={save}>{ t!("share.save") }</button>
-            } else if !props.recorded {
+            } else if can_record {
                 <button id="save-past" onclick={save_recording(props.dispatch.clone())}>{ t!("recording.save") }</button>
             }
             <button onclick={choose}>{ t!("share.open") }</button>
             <input id="open-run" type="file" hidden=true ref={input} {onchange} />
         </div>
+        if can_record {
+            <label class="check">
+                <input id="record-data" type="checkbox" />
+                <span>{ t!("replay.save_with_data") }</span>
+            </label>
+        }
         <p class="soft">{ t!("share.drop") }</p>
     </> }
 }
@@ -136,13 +143,16 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
 fn save_recording(dispatch: Callback<Action>) -> Callback<MouseEvent> {
     Callback::from(move |_| {
         let dispatch = dispatch.clone();
+        let includes_data = find("#record-data:checked").is_some();
         wasm_bindgen_futures::spawn_local(async move {
-            let saved = match http::fetch_history_json(None).await {
-                Some(json) => save::bytes(
-                    "raftwerk-recording.json",
-                    "application/json",
-                    json.as_bytes(),
-                ),
+            let saved = match http::fetch_history(None).await {
+                Some(mut recording) => {
+                    if !includes_data {
+                        recording.remove_data();
+                    }
+                    let json = serde_json::to_vec(&recording).expect("all map keys are strings");
+                    save::bytes("raftwerk-recording.json", "application/json", &json)
+                }
                 None => Err(t!("connection.no_recording").to_string()),
             };
             if let Err(err) = saved {

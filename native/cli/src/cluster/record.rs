@@ -18,6 +18,9 @@ use std::path::PathBuf;
 pub struct RecordFlags {
     /// Output file.
     file: PathBuf,
+    /// Include the first bytes of keys and values, and user names.
+    #[arg(long)]
+    include_data: bool,
     /// Overwrite the file if it exists.
     #[arg(long)]
     force: bool,
@@ -35,8 +38,13 @@ pub async fn record(endpoints: &Endpoints, flags: &RecordFlags) -> Result<Output
     while let Some(chunk) = response.next().await.map_err(connection_lost)? {
         text.extend_from_slice(&chunk);
     }
-    let recording: ClusterRecording = serde_json::from_slice(&text).map_err(invalid_response)?;
-    // The recording contains keys and values, so only the owner may read it.
+    let mut recording: ClusterRecording =
+        serde_json::from_slice(&text).map_err(invalid_response)?;
+    if !flags.include_data {
+        recording.remove_data();
+        text = serde_json::to_vec(&recording).expect("all map keys are strings");
+    }
+    // The recording may contain keys and values, so only the owner may read it.
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);
     if flags.force {
@@ -66,11 +74,16 @@ pub async fn record(endpoints: &Endpoints, flags: &RecordFlags) -> Result<Output
         .collect();
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     let names = names.join(", ");
+    let contents = if flags.include_data {
+        "with keys and values"
+    } else {
+        "without keys and values (--include-data adds them)"
+    };
     Ok(Output::line(
         json!({ "file": flags.file, "bytes": text.len(), "cluster": recording.cluster, "nodes": nodes }),
         format!(
-            "{file_name}: the last minutes of nodes {names}; open it from the Share menu of the \
-                 web UI"
+            "{file_name}: the last minutes of nodes {names}, {contents}; open it from the Share \
+             menu of the web UI"
         ),
     ))
 }

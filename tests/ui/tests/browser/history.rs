@@ -89,9 +89,28 @@ async fn history_before_page_load_is_shown_and_can_be_saved() -> Result<()> {
         .await?;
     browser.screenshot(&artifact("late-past.png")).await?;
 
-    // A saved recording shows the same history.
+    // A recording has keys and values only on request, from the CLI as from Share.
+    cli(&url, &["put", "vault", "osprey"])?;
+    let has_data = |text: &str| text.contains("vault") || text.contains("osprey");
     let file = play.dir().join("incident.json");
-    cli(&url, &["record", &file.display().to_string()])?;
+    let path = file.display().to_string();
+    cli(&url, &["record", &path, "--include-data"])?;
+    ensure!(has_data(&std::fs::read_to_string(&file)?));
+    cli(&url, &["record", &path, "--force"])?;
+    ensure!(!has_data(&std::fs::read_to_string(&file)?));
+    let keep_downloads = "URL.createObjectURL = blob => { blob.text().then(text => window.saved = text); return '' }; \
+        HTMLAnchorElement.prototype.click = () => {}";
+    browser.script(keep_downloads).await?;
+    browser.click("#share-open").await?;
+    for includes_data in [false, true] {
+        browser.script("window.saved = null").await?;
+        browser.click("#save-past").await?;
+        let saved = browser.wait_for("return window.saved").await?;
+        ensure!(has_data(&saved.to_string()) == includes_data);
+        browser.click("#record-data").await?;
+    }
+
+    // The recording without data shows the same history.
     browser.click("#mode-playground").await?;
     drop_file(&browser, &file).await?;
     browser.find("#recorded").await?;

@@ -89,11 +89,6 @@ pub async fn value(key: String, node: u64) -> String {
 
 /// Fetches the nodes' recent history. Returns `None` if the request fails.
 pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
-    serde_json::from_str(&fetch_history_json(window).await?).ok()
-}
-
-/// Like [`fetch_history`], but returns the server's text.
-pub async fn fetch_history_json(window: Option<Window>) -> Option<String> {
     // The ages in `Window` are microseconds.
     let query = window.map_or(String::new(), |Window { max_age, min_age }| {
         format!(
@@ -108,7 +103,7 @@ pub async fn fetch_history_json(window: Option<Window>) -> Option<String> {
         body: None,
     };
     let reply = send_large(&request, &[]).await.ok()?;
-    (reply.status == 200).then_some(reply.body)
+    serde_json::from_str(&reply.body).ok()
 }
 
 /// Injects a fault. If `required` lists nodes, it is no error that others cannot be reached.

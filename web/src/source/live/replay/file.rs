@@ -4,7 +4,6 @@ use super::Replay;
 use crate::model::action::Contents;
 use raftwerk_wire::observe::{ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::{ClusterRecording, ReplayTarget, Window};
-use raftwerk_wire::view::{CommandView, NodeView};
 
 /// How much is kept on both sides of the replay, in microseconds. Those messages help to align the clocks.
 const MARGIN: u64 = 100_000;
@@ -33,15 +32,16 @@ impl Replay {
             age: target.age.min(window.max_age),
         });
         recording.check = None;
-        recording
-            .items
-            .retain_mut(|item| scrub(&mut item.item, contents));
+        recording.items.retain_mut(|item| scrub(&mut item.item));
+        if contents == Contents::Redacted {
+            recording.remove_data();
+        }
         recording
     }
 }
 
-/// Removes addresses, process IDs and, if requested, data. Returns false for an item that no replay needs.
-fn scrub(item: &mut SupervisorEvent, contents: Contents) -> bool {
+/// Removes addresses and process IDs. Returns false for an item that no replay needs.
+fn scrub(item: &mut SupervisorEvent) -> bool {
     let report = match item {
         SupervisorEvent::Node(report) => report,
         SupervisorEvent::Processes { nodes, .. } => {
@@ -54,33 +54,13 @@ fn scrub(item: &mut SupervisorEvent, contents: Contents) -> bool {
         SupervisorEvent::Cached { .. } | SupervisorEvent::Stream { .. } => return false,
     };
     match &mut report.kind {
-        ReportKind::View(view) if contents == Contents::Redacted => redact(view),
+        // The reason can name an address.
+        ReportKind::View(view) => view.exclusion = None,
         ReportKind::Sent { content, .. } => content.fields.clear(),
-        // Trace events come from the Raft core, which never looks into a command.
-        ReportKind::Event(_) => {}
-        ReportKind::View(_) | ReportKind::Received { .. } | ReportKind::Cuts { .. } => {}
+        ReportKind::Event(_) | ReportKind::Received { .. } | ReportKind::Cuts { .. } => {}
         ReportKind::Hello { .. } | ReportKind::Dropped { .. } | ReportKind::Gap { .. } => {
             return false;
         }
     }
     true
-}
-
-fn redact(view: &mut NodeView) {
-    // Any entry other than a no-op or a membership change can hold keys, users, roles or ranges.
-    let entries = view.log.entries.iter_mut();
-    for entry in entries.filter(|entry| !["noop", "members"].contains(&entry.kind.as_str())) {
-        let is_write = matches!(entry.command, Some(CommandView::Write(_)));
-        entry.text = if is_write { "write" } else { "command" }.to_string();
-        entry.redacted = None;
-        entry.command_kind = None;
-        // Of the commands' short forms, only a write's contains a key or a value.
-        if is_write {
-            entry.command = None;
-        }
-    }
-    view.store.items.clear();
-    // The digest is a hash of the keys and values, so a reader could use it to confirm a guess.
-    view.store.digest = 0;
-    view.exclusion = None;
 }
