@@ -157,7 +157,7 @@ async fn commit(
             txn.conditions.push(requests::has_revision(key, revision));
         }
         txn.then.push(match after {
-            Some(value) => requests::put(key, value),
+            Some(value) => requests::put(key, value, None),
             None => requests::delete(key),
         });
     }

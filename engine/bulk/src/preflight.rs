@@ -85,7 +85,7 @@ pub async fn check_largest_value(
         // The read takes the space of the real transaction's condition.
         match probe(
             transport,
-            vec![requests::get(key), requests::put(key, value)],
+            vec![requests::get(key), requests::put(key, value, None)],
         )
         .await
         {

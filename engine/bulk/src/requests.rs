@@ -31,13 +31,13 @@ pub fn get(key: &[u8]) -> Step {
     }
 }
 
-pub fn put(key: &[u8], value: &[u8]) -> Step {
+pub fn put(key: &[u8], value: &[u8], lease: Option<i64>) -> Step {
     Step::Put {
         key: String::new(),
         key_base64: encode(key),
         value: String::new(),
         value_base64: encode(value),
-        lease: None,
+        lease,
     }
 }
 
@@ -62,6 +62,17 @@ pub fn has_revision(key: &[u8], revision: u64) -> Condition {
         mod_revision: Some(revision.cast_signed()),
         ..Condition::default()
     }
+}
+
+/// A transaction that writes one key if it still has `revision`. Unlike a `PUT`, it can carry any
+/// value that the store holds.
+#[must_use]
+pub fn conditional_put(key: &[u8], value: &[u8], revision: u64, lease: Option<i64>) -> Request {
+    transaction(&Txn {
+        conditions: vec![has_revision(key, revision)],
+        then: vec![put(key, value, lease)],
+        otherwise: Vec::new(),
+    })
 }
 
 pub fn transaction(txn: &Txn) -> Request {

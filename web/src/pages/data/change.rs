@@ -1,10 +1,13 @@
-//! Conditional writes to one key. A change applies only if the key still has the revision that was read.
+//! Conditional writes to one key. A change applies only if the key still has the version that its user saw.
 
 use super::query::{Entry, LATEST_REVISION, Query};
 use crate::base::text::t;
-use crate::source::live::http::{send_bytes, send_to_range};
-use crate::source::live::requests::{Request, describe_problem, encode_bytes};
+use crate::source::live::http::{HttpError, send_bytes, send_large, send_to_range};
+use crate::source::live::requests::{Reply, Request, describe_problem, encode_bytes};
+use raftwerk_kv::MAX_VALUE_BYTES;
 use raftwerk_wire::lease::LeaseTime;
+use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::transaction::TxnResult;
 use std::rc::Rc;
 
 /// A change of one key.
@@ -13,8 +16,8 @@ pub struct Change {
     pub key: Vec<u8>,
     pub value: Vec<u8>,
     pub expiry: Expiry,
-    /// The expected revision, or 0 if the key must not exist.
-    pub revision: u64,
+    /// The version that the user has seen, or `None` if the key must not exist.
+    pub replaces: Option<Rc<Entry>>,
     /// The lease that the key had when it was read. A key that is created again gets it back.
     pub lease: Option<i64>,
     /// The key's range, if known. A request with a lease must name the range.
@@ -52,9 +55,14 @@ pub enum Outcome {
 }
 
 impl Change {
+    fn revision(&self) -> u64 {
+        self.replaces.as_ref().map_or(0, |entry| entry.mod_revision)
+    }
+
+    /// The write as a `PUT`, which keeps a lease without needing permission for its other keys.
     fn request(&self) -> Request {
         let key = encode_bytes(&self.key);
-        let revision = self.revision;
+        let revision = self.revision();
         // Revision 0 means that the key must not exist yet.
         let lease = match (self.expiry, self.lease) {
             (Expiry::Unchanged, _) if revision > 0 => "&lease=keep".to_string(),
@@ -67,6 +75,38 @@ impl Change {
             path,
             body: None,
         }
+    }
+
+    /// The same write as a transaction, for a value that is too large for a `PUT`.
+    fn transaction(&self) -> Request {
+        let lease = match (self.expiry, &self.replaces) {
+            (Expiry::Unchanged, Some(replaced)) => replaced.lease,
+            (Expiry::Never, _) => None,
+            _ => self.lease,
+        };
+        let txn = raftwerk_bulk::conditional_put(&self.key, &self.value, self.revision(), lease);
+        Request {
+            method: "POST",
+            path: txn.path,
+            body: txn.body,
+        }
+    }
+
+    /// Sends the write. A transaction's result is translated to the response that a `PUT` gets.
+    async fn write(&self) -> Result<Reply, HttpError> {
+        let range = self.range.as_deref();
+        if self.value.len() <= MAX_VALUE_BYTES {
+            return send_bytes(&self.request(), range, Some(&self.value)).await;
+        }
+        let range = range.map(|range| (HEADER_RANGE, range));
+        let mut reply = send_large(&self.transaction(), range.as_slice()).await?;
+        if reply.status == 200 {
+            let result: TxnResult =
+                serde_json::from_str(&reply.body).map_err(|_| HttpError::Failed)?;
+            reply.status = if result.succeeded { 200 } else { 412 };
+            reply.revision = Some(result.revision.to_string());
+        }
+        Ok(reply)
     }
 
     /// Sends the change, after granting its lease if it sets a TTL.
@@ -115,8 +155,7 @@ impl Change {
             let advice = t!("data.maybe_applied");
             Outcome::Failed(format!("{err}. {advice}"))
         };
-        let range = self.range.as_deref();
-        let reply = match send_bytes(&self.request(), range, Some(&self.value)).await {
+        let reply = match self.write().await {
             Ok(reply) => reply,
             Err(err) => return unknown_outcome(err.into()),
         };
@@ -136,7 +175,7 @@ impl Change {
             },
             // A deleted key is recreated (revision 0) with its old lease. That fails with 409 if
             // the lease has ended in the meantime.
-            409 if self.revision == 0 => match self.ended_lease(self.range.clone()).await {
+            409 if self.replaces.is_none() => match self.ended_lease(self.range.clone()).await {
                 Some(ended) => Outcome::Conflict(ended),
                 None => Outcome::Failed(describe_problem(&reply)),
             },
@@ -172,11 +211,13 @@ mod tests {
             (Expiry::Never, 5, Some(7), "PUT if_revision=5"),
             (Expiry::After(9), 5, Some(8), "PUT if_revision=5&lease=8"),
         ] {
+            let mut seen = Entry::default();
+            seen.mod_revision = revision;
             let change = Change {
                 key: b"a/../\xff?".to_vec(),
                 value: Vec::new(),
                 expiry,
-                revision,
+                replaces: (revision > 0).then(|| Rc::new(seen)),
                 lease,
                 range: None,
             };

@@ -53,8 +53,8 @@ pub enum Msg {
     KeepEditing,
     /// Closes the editor.
     Cancel,
-    /// Sends the change, conditional on the key having this revision.
-    Send(EditKind, u64),
+    /// Sends the change, which replaces only this version, or creates the key.
+    Send(EditKind, Option<Rc<Entry>>),
     Finished(EditKind, Rc<Outcome>),
 }
 
@@ -238,8 +238,8 @@ impl Component for KeyDetails {
                         .emit(Action::Browse(props.location.with(None)));
                 }
             }
-            Msg::Send(kind, revision) => {
-                let Some(change) = self.change(kind, revision) else {
+            Msg::Send(kind, replaces) => {
+                let Some(change) = self.change(kind, replaces) else {
                     return false;
                 };
                 self.busy = true;
@@ -416,8 +416,8 @@ impl KeyDetails {
         }
     }
 
-    /// Builds the request for an edit. It applies only if the key still has `revision`.
-    fn change(&self, kind: EditKind, revision: u64) -> Option<Change> {
+    /// Builds the request for an edit. It applies only if `replaces` is still the key's newest version.
+    fn change(&self, kind: EditKind, replaces: Option<Rc<Entry>>) -> Option<Change> {
         let mut key = self.key.clone();
         let mut range = self.range();
         let (value, mut lease) = self.new_value(kind)?;
@@ -430,8 +430,8 @@ impl KeyDetails {
         }
         // This edit may be a retry after a conflict.
         match self.failed_change.as_ref().map(|(_, outcome)| &**outcome) {
-            // The key was deleted when its lease ended, so recreate it (revision 0) without one.
-            Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if revision == 0 => lease = None,
+            // The key was deleted when its lease ended, so recreate it without one.
+            Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if replaces.is_none() => lease = None,
             // A request with a lease must name the key's range, which the conflict reported.
             Some(Outcome::Conflict(Conflict::Deleted(key_range))) => range.clone_from(key_range),
             _ => {}
@@ -440,7 +440,7 @@ impl KeyDetails {
             key,
             value: value.to_vec(),
             expiry,
-            revision,
+            replaces,
             lease,
             range,
         })

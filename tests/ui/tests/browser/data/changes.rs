@@ -123,6 +123,38 @@ async fn versions_can_be_compared_and_restored() -> Result<()> {
 }
 
 #[tokio::test]
+async fn restore_replaces_only_the_version_that_the_user_saw() -> Result<()> {
+    let (_node, url, browser) = open_single_node().await?;
+    let restore_after_other_write = async |key: &str, restored: &str| {
+        browser.find("#data-put-back").await?;
+        cli(&url, &["put", key, "unseen"])?;
+        browser.wait_for_text("#data-now", "unseen").await?;
+        press(&browser, "put-back").await?;
+        browser
+            .wait_for_text("#data-conflict", "the key has changed")
+            .await?;
+        ensure!(cli(&url, &["get", key])? == "unseen");
+        press(&browser, "mine").await?;
+        wait_for_texts(&browser, "#data-chosen", &[]).await?;
+        ensure!(cli(&url, &["get", key])? == restored);
+        Ok(())
+    };
+    browser.click("#arm").await?;
+    cli(&url, &["put", "city", "Bern"])?;
+    open_row(&browser, "city").await?;
+    browser.click("[data-version='1']").await?;
+    restore_after_other_write("city", "Basel").await?;
+
+    // Only etcd's API and transactions can write a value of this size.
+    let large = "JSON.stringify({then: [{do: 'put', key: 'large', value: 'x'.repeat(1400000)}]})";
+    send(&browser, "POST", "v1/txn", large).await?;
+    cli(&url, &["del", "large"])?;
+    browser.click("[data-choice='Deleted']").await?;
+    open_row(&browser, "large").await?;
+    restore_after_other_write("large", &"x".repeat(1_400_000)).await
+}
+
+#[tokio::test]
 async fn saving_preserves_line_endings_and_lease() -> Result<()> {
     const LEASED: bool = true;
     const NOT_LEASED: bool = false;

@@ -120,10 +120,9 @@ impl KeyDetails {
             </> };
         }
         let original = draft.original.as_ref();
-        let revision = original.map_or(0, |original| original.mod_revision);
         let is_leased = original.is_some_and(|original| original.lease.is_some());
         let has_name = !self.is_new_key() || !draft.name.is_empty();
-        let save = self.change_handler(ctx, Msg::Send(EditKind::Save, revision));
+        let save = self.change_handler(ctx, Msg::Send(EditKind::Save, original.cloned()));
         let save = save.filter(|_| has_name && draft.expiry().is_some());
         let hint = match draft.expiry() {
             None => t!("data.invalid_ttl", max = grouped(MAX_LEASE_SECONDS)),
@@ -184,8 +183,6 @@ impl KeyDetails {
                 (text, Some(retry_label), Some(current))
             }
         };
-        // The retry expects the key's current revision, or 0 if the key no longer exists.
-        let revision = current.map_or(0, |current| current.mod_revision);
         let editable_current = current.filter(|_| *kind == EditKind::Save);
         let values = current.zip(self.new_value(*kind));
         html! {
@@ -194,7 +191,7 @@ impl KeyDetails {
                 { for values.map(|(current, (new, _))| diff::view(&current.data, new)) }
                 if let Some(retry_label) = retry_label {
                     <div class="row">
-                        { button("data-mine", retry_label, self.change_handler(ctx, Msg::Send(*kind, revision))) }
+                        { button("data-mine", retry_label, self.change_handler(ctx, Msg::Send(*kind, current.cloned()))) }
                         if editable_current.is_some() {
                             { button("data-theirs", t!("data.use_value"), Some(callback_for(ctx, Msg::Edit(editable_current.cloned())))) }
                         }

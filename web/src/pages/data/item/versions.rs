@@ -70,6 +70,15 @@ impl KeyDetails {
         frozen.or(self.history.as_ref())
     }
 
+    /// The newest version that the user has seen. Neither the frozen list nor the editor shows later ones.
+    fn seen_version(&self) -> Option<Rc<Entry>> {
+        if let Some(draft) = &self.draft {
+            return draft.original.clone();
+        }
+        let newest = self.shown_history()?.entries.first();
+        newest.filter(|entry| !entry.is_deletion()).cloned()
+    }
+
     /// Opens the version at `index` of the list, or closes it if it is already open.
     pub(super) fn select_version(&mut self, ctx: &Context<KeyDetails>, index: usize) {
         self.failed_change
@@ -157,7 +166,8 @@ impl KeyDetails {
             .filter(|selected| selected.index == index);
         let is_current = revision == self.revision();
         let is_in_open_version = true;
-        let restore = self.change_handler(ctx, Msg::Send(EditKind::Restore, self.revision()));
+        let restore = Msg::Send(EditKind::Restore, self.seen_version());
+        let restore = self.change_handler(ctx, restore);
         let restore = html! { <>
             { button("data-put-back", t!("data.restore"), restore) }
             <span class="soft">{ t!("data.restore_about") }</span>
