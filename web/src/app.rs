@@ -198,6 +198,8 @@ impl App {
                 self.shared.borrow_mut().is_diagram_stale = true;
                 return false;
             }
+            // A shortcut could copy or export what the form hides.
+            Msg::Key(_) if self.needs_sign_in() => return false,
             Msg::Key(event) => return self.on_key(ctx, &event),
             Msg::Tab(tab) => self.open_tab(tab),
             Msg::Settings(open) => {

@@ -62,9 +62,8 @@ impl App {
                     .filter(|_| self.router.page.has_run() && !self.router.shows_ranges),
             },
             metrics: self.console.shows_metrics,
-            data: self
-                .console
-                .shows_data
+            // The address bar must not name the keys of a user who has been signed out.
+            data: (self.console.shows_data && !self.needs_sign_in())
                 .then(|| self.console.data_location.clone()),
             search: self.console.data_search.clone(),
         }

@@ -9,7 +9,7 @@ use crate::pages::console::failover_test;
 use crate::pages::console::failover_test::load::LoadRun;
 use crate::pages::data::Bulk;
 use crate::pages::ranges::consequences;
-use crate::source::live::endpoint;
+use crate::source::live::endpoint::{self, LoginState};
 use crate::source::live::requests::executor_description;
 use raftwerk_sim::ranges::Event;
 use yew::prelude::*;
@@ -27,7 +27,7 @@ pub struct Lock {
     pub load: Handle<LoadRun>,
     /// The Data tab's bulk operation, to which the same applies.
     pub bulk: Bulk,
-    /// Whether the page has tried to load the console of a cluster that replaced its own.
+    /// Whether the page has tried to load a new console, because its cluster or its user was replaced.
     is_leaving: bool,
 }
 
@@ -48,10 +48,11 @@ pub fn load_console() {
     };
     let base = endpoint::base();
     let _ = match endpoint::replaced_at() {
-        // The URL's range, key and time belong to the old cluster.
+        // The URL's range, key and time belong to the old cluster, or to the previous user.
         Some(base) => location.replace(&format!("{base}?mode=live")),
-        None if endpoint::is_same_origin(&base) => location.reload(),
-        None => location.assign(&(base + &location.search().unwrap_or_default())),
+        None if !endpoint::is_same_origin(&base) => location.assign(&format!("{base}?mode=live")),
+        None if endpoint::login_state().is_final() => location.replace("./?mode=live"),
+        None => location.reload(),
     };
 }
 
@@ -66,6 +67,15 @@ impl App {
         if !std::mem::replace(&mut self.lock.is_leaving, true) {
             // A page of another origin could not read the note.
             store(REPLACED_KEY, base.is_empty().then_some("true"));
+            load_console();
+        }
+    }
+
+    /// Starts again if the page holds data that its new login may not see.
+    pub(super) fn leave_replaced_login(&mut self) {
+        if endpoint::login_state() == LoginState::Replaced
+            && !std::mem::replace(&mut self.lock.is_leaving, true)
+        {
             load_console();
         }
     }

@@ -53,6 +53,9 @@ impl App {
     }
 
     pub(super) fn render(&self, ctx: &Context<Self>) -> Html {
+        if self.needs_sign_in() {
+            return self.sign_in_view();
+        }
         match self.current_view() {
             View::Reading => self.reading(ctx),
             View::Check => self.check_view(ctx),

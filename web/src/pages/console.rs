@@ -5,7 +5,7 @@
 //! | `health` | The health problems that the server reports, and their remedies |
 //! | `identity` | The cluster's name, user and health in the header |
 //! | `other_nodes` | Continues on another node when the serving node dies |
-//! | `sign_in` | Signs in again after a login has ended |
+//! | `sign_in` | Replaces the console after a login has ended |
 //! | `charts` | Charts of the last few minutes |
 //! | `tables` | Nodes, alarms, ranges, leases, watchers and users |
 //! | `failover_test` | Writes keys, kills the leader and verifies the writes |

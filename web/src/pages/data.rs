@@ -129,7 +129,7 @@ fn choice(text: &'static str, is_chosen: bool, onclick: Callback<MouseEvent>) ->
 
 /// Renders a query error with advice on what happens next.
 fn failed(failure: &QueryError) -> Html {
-    let next = if failure.is_final() {
+    let next = if failure.is_final() || failure.is_denied() {
         ""
     } else {
         t!("data.retrying")
@@ -268,11 +268,11 @@ impl Component for Data {
                 });
             }
             Msg::Response(Err(failure)) => {
-                self.failure = Some(failure);
                 // Keep the list on screen only if it belongs to the query that failed.
-                if self.is_pending() {
+                if self.is_pending() || failure.is_denied() {
                     self.listed = None;
                 }
+                self.failure = Some(failure);
             }
         }
         true

@@ -141,23 +141,39 @@ impl SupervisorGate {
     }
 }
 
+#[derive(Serialize)]
+struct Login {
+    user: Option<String>,
+    /// Replaces the password for the event stream.
+    token: Option<Token>,
+}
+
 /// The supervisor's response to the console's probe. It is empty unless the browser has sent a valid
-/// password, which gets a token for the event stream.
+/// password, or needs none.
 pub async fn console_token(
     State(gate): State<Arc<SupervisorGate>>,
     Extension(remote): Extension<Arc<Remote>>,
     headers: HeaderMap,
 ) -> Response {
     let newest = Arc::clone(&gate.newest.borrow());
-    if let password @ Credentials::Password(..) = credentials(probe::PATH, &headers, Some(&remote))
-        && let Ok(caller) = gate.logins.identify(&newest.access, password).await
-        && let Ok(token) = gate.logins.token(&newest.access, &caller)
-    {
-        let seconds = gate.logins.token_seconds;
-        let body = json(StatusCode::OK, &Token { token, seconds });
-        return ([("cache-control", "no-store")], body).into_response();
-    }
-    StatusCode::NO_CONTENT.into_response()
+    let password = match credentials(probe::PATH, &headers, Some(&remote)) {
+        password @ Credentials::Password(..) => password,
+        _ => Credentials::None,
+    };
+    let Ok(caller) = gate.logins.identify(&newest.access, password).await else {
+        return StatusCode::NO_CONTENT.into_response();
+    };
+    let seconds = gate.logins.token_seconds;
+    let token = gate.logins.token(&newest.access, &caller).ok();
+    let login = Login {
+        token: token.map(|token| Token { token, seconds }),
+        user: match caller {
+            Caller::User(name, _) => Some(name),
+            Caller::Anonymous | Caller::Supervisor => None,
+        },
+    };
+    let body = json(StatusCode::OK, &login);
+    ([("cache-control", "no-store")], body).into_response()
 }
 
 /// Middleware that requires the root role under `/v1/`, and a user for the console's page. It adds

@@ -190,11 +190,11 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     // Once authentication is enabled, the supervisor's console needs a login, like that of a node.
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     cli(&url, &["access", "enable"])?;
-    browser.click("#sign-in-again").await?;
     browser.sign_in("root", "secret").await?;
     // The node count comes from the event stream.
     browser.find("#live-status").await?;
     browser.find("#sign-out").await?;
+    browser.click("#tab-metrics").await?;
     browser.wait_for_text("#leases", "alive/<b>web1").await?;
     browser.wait_for_text("#users", "root").await
 }

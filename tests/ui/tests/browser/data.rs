@@ -83,7 +83,8 @@ async fn enable_auth_for_ada(browser: &Browser, permissions: &[(&str, &str)]) ->
     {
         send(browser, "POST", "v1/access", &format!("'{change}'")).await?;
     }
-    Ok(())
+    // The page starts again for its new user.
+    browser.find("#identity .user").await.map(drop)
 }
 
 /// Waits until the elements that match `css` have exactly these texts.

@@ -3,7 +3,8 @@
 use crate::data::fill;
 use crate::history::leader;
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Viewport, cli, cluster, until};
+use raftwerk_launcher::Cluster;
+use raftwerk_tests::{Browser, Viewport, binary, cli, cluster, until};
 use serde_json::json;
 use std::io::{Write, read_to_string};
 use std::net::TcpStream;
@@ -106,17 +107,11 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
             "return fetch('v1/access', {{method: 'POST', body: '{change}'}}).then(r => r.ok)"
         ))
         .await?;
-    browser.find("#sign-in-again").await?;
-    // The key's error comes and goes with its own poll, and moves the editor under a click.
-    browser.find(".item > .wrong").await?;
-    browser.click("#data-save:enabled").await?;
-    browser.wait_for_text("#data-now", "Sign in again").await?;
-    browser.click("#sign-in-again").await?;
+    browser.find("#signed-out").await?;
     browser.sign_in("root", "wrong").await?;
     browser.wait_for_text("#error", "Wrong user").await?;
     browser.sign_in("root", "changed").await?;
     browser.wait_for(&title("Healthy")).await?;
-    browser.find(".item:not(:has(> .wrong))").await?;
     browser.click("#data-save:enabled").await?;
     browser.wait_for_text("#data-keys", "Bern").await?;
     // A sign-out in another tab discards an edit.
@@ -125,7 +120,12 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     browser
         .script("localStorage.setItem('raftwerk-signed-out', 'now')")
         .await?;
-    browser.find("#data-edit").await?;
+    browser.find("#signed-out").await?;
+    browser.sign_in("root", "changed").await?;
+    browser.click("#tab-data").await?;
+    browser
+        .find("[data-key='city']:not(:has(.unsaved))")
+        .await?;
     browser.click("#tab-cluster").await?;
     browser.wait_for(&title("Healthy")).await?;
     nodes.kill(3);
@@ -149,4 +149,67 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         .find(&format!("#other-consoles a[href$=':{}']", ports[1]))
         .await
         .map(drop)
+}
+
+#[tokio::test]
+async fn page_shows_only_what_its_current_user_may_see() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let nodes = Cluster::start(&binary()?.to_string_lossy(), 1, &[]);
+    let url = nodes.url(1);
+    let run = |line: &str| cli(&url, &Vec::from_iter(line.split(' ')));
+    for line in [
+        "put vault osprey",
+        "put shop apple",
+        "access add-user root first",
+        "access grant root root",
+        "access add-user ada hers",
+        "access add-role clerk",
+        "access permit clerk read shop",
+        "access grant ada clerk",
+        "access enable",
+    ] {
+        run(line)?;
+    }
+    let as_root = |line: &str| run(&format!("{line} --user root:second"));
+    let hides_secret = "return !/vault|osprey/.test(document.body.innerHTML + location.search)";
+    let track_sockets = "window.sockets = []; window.WebSocket = class extends WebSocket { \
+        constructor(...all) { super(...all); sockets.push(this) } }";
+    let script = json!({ "source": track_sockets });
+    browser
+        .devtools("Page.addScriptToEvaluateOnNewDocument", script)
+        .await?;
+    browser.goto(&format!("{url}/?mode=live&key=vault")).await?;
+    browser.sign_in("root", "first").await?;
+    browser.wait_for_text("#data-now", "osprey").await?;
+    browser.click("#arm").await?;
+    browser.click("#data-edit:enabled").await?;
+    fill(&browser, "data-value", "osprey 2").await?;
+
+    run("access set-password root second --user root:first")?;
+    browser.find("#signed-out").await?;
+    browser.wait_for(hides_secret).await?;
+    let has_closed = "return sockets.length > 0 && sockets.every(socket => socket.readyState > 1)";
+    browser.wait_for(has_closed).await?;
+
+    browser.sign_in("ada", "hers").await?;
+    browser.click("[data-key='shop']").await?;
+    browser.find("#arm:not(.unlocked)").await?;
+    browser.wait_for(hides_secret).await?;
+
+    // A key disappears with the permission to read it, and returns with it.
+    browser.wait_for_text("#data-now", "apple").await?;
+    as_root("access revoke ada clerk")?;
+    browser
+        .wait_for("return !document.body.innerHTML.includes('apple')")
+        .await?;
+    as_root("access grant ada clerk")?;
+    browser.wait_for_text("#data-now", "apple").await?;
+
+    // So do the logs with the root role.
+    as_root("access grant ada root")?;
+    browser.click("#tab-cluster").await?;
+    browser.wait_for_text(".logs-card", "shop").await?;
+    browser.script("window.isOldPage = true").await?;
+    as_root("access revoke ada root")?;
+    browser.wait_for("return !window.isOldPage").await.map(drop)
 }

@@ -1,15 +1,18 @@
 //! The tabs of Live: Cluster, Data and Metrics. Ranges has a view of its own, which the playground shares.
 
 use super::workspace::Cards;
+use crate::app::lock::load_console;
 use crate::app::{App, Tab};
 use crate::base::handle::Handle;
 use crate::base::text::{language, t};
 use crate::model::action::{FaultSupport, LivePage};
 use crate::model::page::DataLocation;
 use crate::pages::console::failover_test::FailoverTest;
+use crate::pages::console::sign_in::SignIn;
 use crate::pages::console::{Console, health};
 use crate::pages::data::{Data, Drafts};
 use crate::source::live::demo_key::DemoKeyCheck;
+use crate::source::live::endpoint::LoginState;
 use crate::source::live::replay::Player;
 use crate::source::live::stats::{self, Access, CachedStats, Poller};
 use crate::source::live::{Live, endpoint};
@@ -29,8 +32,6 @@ pub struct ConsoleState {
     pub data_location: DataLocation,
     pub data_search: String,
     drafts: Drafts,
-    /// The [`endpoint::sign_outs`] that preceded these drafts.
-    sign_outs: u64,
     pub demo_key: DemoKeyCheck,
     pub poller: Handle<Poller>,
 }
@@ -61,6 +62,16 @@ impl App {
         self.live_page() == LivePage::Cluster
     }
 
+    /// Whether the sign-in form takes the place of everything that the cluster has sent.
+    pub(in crate::app) fn needs_sign_in(&self) -> bool {
+        self.live().is_some_and(|live| live.recorded_at().is_none())
+            && endpoint::login_state() != LoginState::Valid
+    }
+
+    pub(super) fn sign_in_view(&self) -> Html {
+        html! { <SignIn reload={|()| load_console()} /> }
+    }
+
     /// The server's latest statistics. A recording has none.
     pub(in crate::app) fn cached_metrics(&self) -> Rc<CachedStats> {
         match self.live() {
@@ -75,6 +86,7 @@ impl App {
     pub(in crate::app) fn refresh_console(&mut self) {
         if let Some(live) = self.live().filter(|live| live.recorded_at().is_none()) {
             self.leave_replaced_cluster();
+            self.leave_replaced_login();
             stats::poll(&self.console.poller, &live);
             live.set_replicas(self.feed.replicas.clone());
             live.set_health(self.cached_metrics().health_log.clone());
@@ -82,12 +94,6 @@ impl App {
             if cached.current().is_some() {
                 live.align_clock(cached.arrived, cached.unix_offset());
             }
-        }
-        // A draft may be a secret. The open editor is replaced too, and leaves its draft in the old list.
-        if self.console.sign_outs != endpoint::sign_outs() {
-            self.console.sign_outs = endpoint::sign_outs();
-            self.console.drafts = Drafts::default();
-            self.stage.draft.take();
         }
         let demo_key = self.live_demo_key();
         let live = self.live();
@@ -172,7 +178,7 @@ impl App {
     fn data_page(&self) -> Html {
         html! {
             <main class="data-page">
-                <Data key={format!("{} {}", language(), self.console.sign_outs)} location={self.console.data_location.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
+                <Data key={language()} location={self.console.data_location.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
                     search={self.console.data_search.clone()} console_url={endpoint::console_url()}
                     drafts={self.console.drafts.clone()} bulk={self.lock.bulk.clone()} dispatch={self.callbacks.dispatch.clone()} />
             </main>

@@ -13,7 +13,6 @@ use crate::model::live::{Condition, State, Status};
 use crate::model::page::DisplayMode;
 use crate::pages::console::identity::{Identity, Summary};
 use crate::pages::console::other_nodes::other_consoles;
-use crate::pages::console::sign_in::SignIn;
 use crate::source::live::health::headline_metrics;
 use crate::source::live::stats::Access;
 use crate::source::live::{Live, endpoint};
@@ -70,7 +69,7 @@ impl App {
         </> }
     }
 
-    /// A notice about the login, the connection or the recording, if there is one.
+    /// A notice about the user's role, the connection or the recording, if there is one.
     pub(in crate::app) fn live_notice(&self, live: &Live) -> Html {
         let metrics = self.cached_metrics();
         let status = live.status();
@@ -83,14 +82,6 @@ impl App {
                 { t!("connection.replaced") }
                 <button class="primary" onclick={reload}>{ t!("connection.open_new_cluster") }</button>
             </> },
-            (Access::Expired, _) => {
-                return html! {
-                    <div id="live-notice" class="notice signed-out">
-                        <span role="status">{ t!("console.login_expired") }</span>
-                        <SignIn {reload} lang={text::language()} />
-                    </div>
-                };
-            }
             (Access::KeysOnly, None) if metrics.is_unreachable => {
                 t!("console.unnamed_server_lost").into()
             }

@@ -63,10 +63,10 @@ impl Summary {
     }
 }
 
-#[function_component]
-pub fn Identity(props: &IdentityProps) -> Html {
-    let summary = &props.summary;
-    use_effect_with(summary.title(), |title| {
+/// Sets the tab's title while the component is shown.
+#[hook]
+pub fn use_title(title: String) {
+    use_effect_with(title, |title| {
         let previous = document().map(|document| {
             let previous = document.title();
             document.set_title(title);
@@ -78,10 +78,15 @@ pub fn Identity(props: &IdentityProps) -> Html {
             }
         }
     });
+}
+
+#[function_component]
+pub fn Identity(props: &IdentityProps) -> Html {
+    let summary = &props.summary;
+    use_title(summary.title());
     let (count, all) = summary.up;
     let can_sign_out = Host::current() == Host::Cluster
-        && (summary.user.is_some()
-            || matches!(summary.health, Health::SignedIn | Health::SignedOut));
+        && (summary.user.is_some() || summary.health == Health::SignedIn);
     let sign_out = |event: MouseEvent| {
         event.prevent_default();
         wasm_bindgen_futures::spawn_local(endpoint::sign_out());

@@ -1,5 +1,7 @@
-//! Signs in again without leaving the page, so that unsaved edits survive in memory.
+//! The form that replaces the console when a login has ended. It signs in without leaving the page, so
+//! that the same user's unsaved edits survive in memory.
 
+use super::identity::use_title;
 use crate::base::browser::focus;
 use crate::base::text::t;
 use crate::source::live::endpoint;
@@ -8,7 +10,6 @@ use yew::prelude::*;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Step {
-    Closed,
     Open,
     Waiting,
     /// The HTTP status, or 0 without a response.
@@ -18,32 +19,24 @@ enum Step {
 #[derive(Properties, PartialEq)]
 pub struct SignInProps {
     /// Loads the console anew, which discards unsaved edits.
-    pub reload: Callback<MouseEvent>,
-    /// The current language, so that changing it redraws the text.
-    pub lang: &'static str,
+    pub reload: Callback<()>,
 }
 
 #[function_component]
 pub fn SignIn(props: &SignInProps) -> Html {
-    let step = use_state_eq(|| Step::Closed);
+    let step = use_state_eq(|| Step::Open);
     let user = use_node_ref();
     let password = use_node_ref();
+    use_title(t!("sign_in.title").to_string());
     use_effect_with(*step, |step| match step {
-        Step::Open => focus("#user"),
+        // Focusing a field would show the rest of what the user was typing, which may be a secret.
+        Step::Open => focus("#signed-out h1"),
         Step::Failed(_) => focus("#password"),
-        Step::Closed | Step::Waiting => {}
+        Step::Waiting => {}
     });
-    if *step == Step::Closed {
-        // Trunk serves the page itself, so only the browser's own dialog can ask for a password.
-        let onclick = if endpoint::proxies().is_empty() {
-            Callback::from(move |_| step.set(Step::Open))
-        } else {
-            props.reload.clone()
-        };
-        return html! { <button id="sign-in-again" class="primary" {onclick}>{ t!("console.sign_in_again") }</button> };
-    }
     let onsubmit = {
         let step = step.clone();
+        let reload = props.reload.clone();
         let fields = [user.clone(), password.clone()];
         move |event: SubmitEvent| {
             event.prevent_default();
@@ -53,11 +46,14 @@ pub fn SignIn(props: &SignInProps) -> Html {
             });
             step.set(Step::Waiting);
             let step = step.clone();
+            let reload = reload.clone();
             wasm_bindgen_futures::spawn_local(async move {
-                step.set(match endpoint::sign_in(&user, &password).await {
-                    Ok(()) => Step::Closed,
-                    Err(status) => Step::Failed(status),
-                });
+                match endpoint::sign_in(&user, &password).await {
+                    Ok(()) if endpoint::login_state().is_final() => reload.emit(()),
+                    // The next probe tells who has signed in.
+                    Ok(()) => step.set(Step::Open),
+                    Err(status) => step.set(Step::Failed(status)),
+                }
             });
         }
     };
@@ -67,16 +63,34 @@ pub fn SignIn(props: &SignInProps) -> Html {
         Step::Failed(status) => t!("sign_in.failed", status),
         _ => String::new(),
     };
+    let message = if endpoint::login_state().is_final() {
+        t!("sign_in.start_again")
+    } else {
+        t!("sign_in.continue")
+    };
+    let reload = props.reload.reform(|_: MouseEvent| ());
     let has_other_node = *step == Step::Failed(0) && endpoint::console_url().is_some();
     html! {
-        <form data-state="form" {onsubmit}>
-            <input id="user" ref={user} aria-label={t!("sign_in.user")} placeholder={t!("sign_in.user")} required=true
-                autocomplete="username" spellcheck="false" autocapitalize="off" autocorrect="off" />
-            <input id="password" ref={password} type="password" aria-label={t!("sign_in.password")} placeholder={t!("sign_in.password")}
-                required=true autocomplete="current-password" />
-            <button id="sign-in" class="primary" disabled={*step == Step::Waiting}>{ t!("sign_in.submit") }</button>
-            <span id="error" role="alert">{ error }</span>
-            if has_other_node { <button type="button" onclick={&props.reload}>{ t!("sign_in.other_node") }</button> }
-        </form>
+        <main id="signed-out">
+            <b>{ "Raftwerk" }</b>
+            <h1 tabindex="-1">{ t!("sign_in.title") }</h1>
+            <p class="soft" role="status">{ message }</p>
+            <form data-state="form" {onsubmit}>
+                if endpoint::proxies().is_empty() {
+                    <label>{ t!("sign_in.user") }
+                        <input id="user" ref={user} required=true autocomplete="username" spellcheck="false" autocapitalize="off" autocorrect="off" />
+                    </label>
+                    <label>{ t!("sign_in.password") }
+                        <input id="password" ref={password} type="password" required=true autocomplete="current-password" />
+                    </label>
+                    <button id="sign-in" class="primary" disabled={*step == Step::Waiting}>{ t!("sign_in.submit") }</button>
+                } else {
+                    // Trunk serves the page itself, so only the browser's own dialog can ask for a password.
+                    <button type="button" class="primary" onclick={&reload}>{ t!("sign_in.submit") }</button>
+                }
+                <p id="error" role="alert">{ error }</p>
+                if has_other_node { <button type="button" onclick={&reload}>{ t!("sign_in.other_node") }</button> }
+            </form>
+        </main>
     }
 }

@@ -335,6 +335,10 @@ impl KeyDetails {
     fn on_history(&mut self, ctx: &Context<KeyDetails>, result: Rc<QueryResult>) -> bool {
         let was_busy = std::mem::take(&mut self.busy);
         let Ok(page) = &*result else {
+            if matches!(&*result, Err(err) if err.is_denied()) {
+                self.history = None;
+                self.forget_values();
+            }
             self.failure = Some(result);
             return true;
         };
@@ -359,11 +363,8 @@ impl KeyDetails {
             }
             Some(_) => {}
             // The key has just been deleted, or did not exist when it was opened.
-            None if self.current.take().is_some() || is_first => {
-                self.lease = None;
-                self.selected = None;
-                self.value_html = Html::default();
-                self.selected_html = Html::default();
+            None if self.current.is_some() || is_first => {
+                self.forget_values();
                 // For a deleted key, open the last version before the deletion.
                 let before_deletion = 1;
                 self.select_version(ctx, before_deletion);
@@ -371,6 +372,14 @@ impl KeyDetails {
             None => {}
         }
         has_changed || was_busy
+    }
+
+    fn forget_values(&mut self) {
+        self.current = None;
+        self.lease = None;
+        self.selected = None;
+        self.value_html = Html::default();
+        self.selected_html = Html::default();
     }
 
     /// Shows a loaded version, unless the key was deleted or a later version is already shown.

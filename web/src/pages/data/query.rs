@@ -5,7 +5,6 @@
 use super::bytes::decode;
 use crate::base::browser::{document, real_now};
 use crate::base::text::t;
-use crate::source::live::endpoint;
 use crate::source::live::http::send_to_range;
 use crate::source::live::requests::{Reply, Request, describe_problem, encode_bytes, problem};
 use raftwerk_wire::problem::ErrorKind;
@@ -21,7 +20,6 @@ pub const LATEST_REVISION: u64 = 0;
 pub const PAGE_SIZE: usize = 100;
 /// A server limits the work per search request, so filling one page can take several requests.
 const MAX_REQUESTS_PER_PAGE: usize = 8;
-const SIGN_IN_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The minimum pause between two polls.
 const MIN_POLL_INTERVAL_MS: f64 = 1_000.0;
 /// The maximum pause, so that one slow response does not leave the list outdated for long.
@@ -123,10 +121,16 @@ pub struct QueryError {
 }
 
 impl QueryError {
-    /// Whether a retry would only be rejected again, or make the browser prompt for a password.
+    /// Whether a retry would only be rejected again. A permission may still be granted.
     #[must_use]
     pub fn is_final(&self) -> bool {
-        (400..=404).contains(&self.status)
+        matches!(self.status, 400 | 404)
+    }
+
+    /// Whether the user may not see the data, including what an earlier response has shown.
+    #[must_use]
+    pub fn is_denied(&self) -> bool {
+        matches!(self.status, 401 | 403)
     }
 }
 
@@ -279,24 +283,23 @@ impl Query {
                     continue;
                 }
                 let start = real_now();
-                let epoch = endpoint::epoch();
                 let result = self.fetch().await;
                 if !self.is_polled() {
                     return;
                 }
-                let needs_sign_in = result.as_ref().is_err_and(|err| err.status == 401);
+                let is_denied = result.as_ref().is_err_and(QueryError::is_denied);
                 let is_final = result.as_ref().is_err_and(QueryError::is_final);
                 // Without a quorum, the time was spent waiting, so it does not count as server load.
                 let has_worked = result.as_ref().is_ok_and(|page| page.stale.is_none());
                 let elapsed = if has_worked { real_now() - start } else { 0.0 };
-                pause = poll_interval(elapsed);
+                pause = if is_denied {
+                    MAX_POLL_INTERVAL_MS
+                } else {
+                    poll_interval(elapsed)
+                };
                 is_first = false;
                 on_result.emit(result);
-                // Signing in changes the epoch.
-                while needs_sign_in && endpoint::epoch() == epoch && self.is_polled() {
-                    sleep(SIGN_IN_CHECK_INTERVAL).await;
-                }
-                if is_final && !needs_sign_in {
+                if is_final {
                     return;
                 }
             }

@@ -10,9 +10,9 @@ pub fn warn() -> Option<EventListener> {
         &window,
         "beforeunload",
         EventListenerOptions::enable_prevent_default(),
-        // Signing out discards the work, and must not be held up.
+        // The work belongs to a login that is over, so it must not hold up the next one.
         |event| {
-            if !endpoint::is_signing_out() {
+            if !endpoint::login_state().is_final() {
                 event.prevent_default();
             }
         },

@@ -2,6 +2,7 @@
 //! and fetching the history that was missed meanwhile.
 
 use super::aggregator::Aggregator;
+use super::endpoint::LoginState;
 use super::node::signed;
 use super::reader::{Batch, Item};
 use super::socket::{Socket, SocketEvent};
@@ -49,10 +50,14 @@ fn tick(weak: &Weak<Inner>) {
     let now = browser_now();
     inner.ticked_at.set(now);
     endpoint::tick();
-    if inner.epoch.replace(endpoint::epoch()) != endpoint::epoch() {
+    if endpoint::login_state() != LoginState::Valid {
+        // The epoch changes if the login resumes.
+        close(&inner);
+    } else if inner.epoch.replace(endpoint::epoch()) != endpoint::epoch() {
         on_endpoint_change(&inner);
     }
-    let is_streaming = inner.open.get() && inner.gap_start.get().is_none();
+    let is_streaming =
+        inner.socket.borrow().is_some() && inner.open.get() && inner.gap_start.get().is_none();
     // The cursor is set while the user views an earlier time. New reports do not change
     // that view, so it is only redrawn occasionally, to update the label with its age.
     let paused = inner.cursor.get().paused_at.is_some();

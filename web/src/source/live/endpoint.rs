@@ -5,16 +5,20 @@
 //! and moves to one of them (`selection`).
 //!
 //! A page belongs to one cluster until it is reloaded. A member gets the token only after it has shown
-//! that cluster's ID, and every request names the ID, so that any other cluster rejects it.
+//! that cluster's ID, and every request names the ID, so that any other cluster rejects it. It also
+//! belongs to one user (`login`).
 
+mod login;
 mod selection;
+
+pub use login::LoginState;
 
 use super::requests::{Request, encode};
 use super::{browser_now, http};
 use crate::base::browser::{document, find, real_now, store, stored};
 use crate::base::text::t;
 use selection::{HOME, Probe, Selection};
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::time::Duration;
 use wasm_bindgen::JsValue;
@@ -42,8 +46,6 @@ thread_local! {
     };
     /// Aborts the requests to the address in use.
     static REQUESTS: RefCell<Option<AbortController>> = RefCell::new(AbortController::new().ok());
-    static SIGN_OUTS: Cell<u64> = const { Cell::new(0) };
-    static IS_SIGNING_OUT: Cell<bool> = const { Cell::new(false) };
     static MOVES: RefCell<VecDeque<Move>> = RefCell::default();
 }
 
@@ -60,7 +62,7 @@ pub struct Target {
     pub abandoned: Option<AbortSignal>,
 }
 
-/// The address in use, unless it is not known to belong to the page's cluster.
+/// The address in use, unless it is not known to belong to the page's cluster, or the login is not valid.
 #[must_use]
 pub fn target() -> Option<Target> {
     SELECTION.with_borrow(|selection| {
@@ -124,7 +126,7 @@ pub fn base() -> String {
     SELECTION.with_borrow(|selection| selection.base.clone())
 }
 
-/// Increases whenever the page changes nodes, or its node comes back.
+/// Increases whenever the page changes nodes, or its node or login comes back.
 #[must_use]
 pub fn epoch() -> u64 {
     SELECTION.with_borrow(|selection| selection.epoch)
@@ -239,22 +241,29 @@ async fn send_password(user: &str, password: &str) -> Result<u16, JsValue> {
     request.status()
 }
 
-/// How often the user has signed out, in any tab, since the page was loaded.
 #[must_use]
-pub fn sign_outs() -> u64 {
-    SIGN_OUTS.get()
+pub fn login_state() -> LoginState {
+    SELECTION.with_borrow(|selection| selection.login.state)
 }
 
-/// Whether the user has signed out in this tab, which is about to leave the console.
-#[must_use]
-pub fn is_signing_out() -> bool {
-    IS_SIGNING_OUT.get()
+/// Reports that a node has rejected the credentials of a request that was sent in `epoch`.
+pub fn on_rejected(epoch: u64) {
+    SELECTION.with_borrow_mut(|selection| {
+        if selection.epoch == epoch {
+            selection.on_rejected(real_now());
+        }
+    });
 }
 
-/// Makes all tabs drop their tokens, and leaves the console. Only the page's own server can make the
+/// Reports that the user has lost the root role, with which the page has seen all keys.
+pub fn on_demoted() {
+    SELECTION.with_borrow_mut(|selection| selection.login.enter(LoginState::Replaced));
+}
+
+/// Ends the login in all tabs, and leaves the console. Only the page's own server can make the
 /// browser discard the password, so that step waits until it responds.
 pub async fn sign_out() {
-    IS_SIGNING_OUT.set(true);
+    SELECTION.with_borrow_mut(Selection::on_sign_out);
     store(SIGN_OUT_KEY, Some(&js_sys::Date::now().to_string()));
     store(PENDING_SIGN_OUT_KEY, Some("true"));
     replace_page(t!("connection.signing_out"));
@@ -284,7 +293,6 @@ fn discard_password() {
 pub fn tick() {
     let signed_out = stored(SIGN_OUT_KEY);
     if LAST_SIGN_OUT.replace(signed_out.clone()) != signed_out {
-        SIGN_OUTS.set(SIGN_OUTS.get() + 1);
         SELECTION.with_borrow_mut(Selection::on_sign_out);
     }
     for probed in SELECTION.with_borrow_mut(|selection| selection.poll_probes(real_now())) {
@@ -295,13 +303,27 @@ pub fn tick() {
                 discard_password();
             }
             let previous = base();
+            let doubts_login = probed == previous && result.lacks_login();
             SELECTION.with_borrow_mut(|selection| selection.on_probe(real_now(), &probed, result));
             if base() != previous {
                 on_move();
             }
             tick();
+            if doubts_login {
+                check_login().await;
+            }
         });
     }
+}
+
+/// Only a 401 ends a login, and a page that shows the playground sends no other request.
+async fn check_login() {
+    let request = Request {
+        method: "GET",
+        path: "v1/figures?seconds=1".to_string(),
+        body: None,
+    };
+    let _ = http::send(&request).await;
 }
 
 fn on_move() {

@@ -37,8 +37,6 @@ pub enum Health {
     NoContact,
     /// The user is signed in, but lacks the root role that reading the metrics requires.
     SignedIn,
-    /// The server no longer accepts the user's credentials.
-    SignedOut,
 }
 
 impl Health {
@@ -46,7 +44,6 @@ impl Health {
     pub fn of(cached: &CachedStats) -> Health {
         let Some(metrics) = cached.current() else {
             return match cached.access {
-                Access::Expired => Health::SignedOut,
                 Access::KeysOnly if cached.is_unreachable => Health::NoContact,
                 Access::KeysOnly => Health::SignedIn,
                 Access::Root if cached.stats.is_some() => Health::NoContact,
@@ -117,7 +114,6 @@ impl Health {
             Health::Connecting => t!("health.connecting"),
             Health::NoContact => t!("health.no_contact"),
             Health::SignedIn => t!("health.signed_in"),
-            Health::SignedOut => t!("health.signed_out"),
         }
     }
 }

@@ -16,7 +16,6 @@ use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::recording::{ClusterRecording, Window};
-use std::cell::Cell;
 use std::fmt;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
@@ -26,15 +25,6 @@ use web_sys::{AbortController, AbortSignal, Headers, RequestInit, Response};
 pub const TIMEOUT_MS: u32 = 7_000;
 /// For recordings and bulk operations, which can take megabytes per request.
 const LARGE_TIMEOUT_MS: u32 = 30_000;
-
-thread_local! {
-    static HAS_LOGIN_REJECTION: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Whether an API request has got a 401 since the last call.
-pub fn take_login_rejection() -> bool {
-    HAS_LOGIN_REJECTION.take()
-}
 
 /// The reason why a request got no response.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -212,9 +202,14 @@ async fn send_within(
         None if is_read => return Err(HttpError::ConnectionFailed),
         None => return Ok(not_sent()),
     };
+    let epoch = endpoint::epoch();
     let result = send(&target).await;
-    if matches!(&result, Ok(reply) if reply.status == 401) {
-        HAS_LOGIN_REJECTION.set(true);
+    // A proxy's own 401 has no kind, and signing in to the cluster would not help.
+    if let Ok(reply) = &result
+        && reply.status == 401
+        && problem(reply).error_kind() == ErrorKind::Unauthenticated
+    {
+        endpoint::on_rejected(epoch);
     }
     if result == Err(HttpError::ConnectionFailed) {
         endpoint::on_failure(&target.base);

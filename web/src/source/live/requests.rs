@@ -415,7 +415,7 @@ mod tests {
         assert!(describe_problem(&reply(503, body)).contains("no majority here"));
         let body = r#"{"status":503,"kind":"full","detail":"Run `raftwerk compact`."}"#;
         assert_eq!(describe_problem(&reply(503, body)), "Run raftwerk compact.");
-        assert!(describe_problem(&reply(401, body)).contains("Sign in again"));
+        assert_eq!(describe_problem(&reply(401, body)), "your login had ended");
         assert_eq!(describe_problem(&reply(500, "oops")), "HTTP status 500");
     }
 }

@@ -6,7 +6,7 @@ use crate::base::text::t;
 use crate::base::units::format_coarse;
 use crate::source::host::Host;
 use crate::source::live::health_log::{HealthLog, sentence, sentences};
-use crate::source::live::http::{send, take_login_rejection};
+use crate::source::live::http::send;
 use crate::source::live::requests::{Request, describe_problem, problem};
 use crate::source::live::{Live, browser_now, endpoint};
 use raftwerk_wire::client::health::HealthProblem;
@@ -17,8 +17,8 @@ use std::rc::Rc;
 
 /// The time between requests (milliseconds).
 const POLL_INTERVAL: f64 = 1_000.0;
-/// How often a user without the root role checks that their login is still valid (milliseconds).
-const LOGIN_CHECK_INTERVAL: f64 = 10_000.0;
+/// How often a user without the root role checks whether they have gained it (milliseconds).
+const ROLE_CHECK_INTERVAL: f64 = 10_000.0;
 /// A poll time that never comes.
 const NEVER: f64 = f64::INFINITY;
 /// The most recent samples are fetched again, because a node may have reported them late.
@@ -44,8 +44,6 @@ pub enum Access {
     Root,
     /// The user is valid, but lacks the root role.
     KeysOnly,
-    /// The server no longer accepts the credentials.
-    Expired,
 }
 
 /// What any user may know about the cluster. The fields are those of `GET /v1/cluster`.
@@ -185,11 +183,7 @@ pub fn poll(poller: &Handle<Poller>, live: &Live) {
         .borrow()
         .epoch
         .is_some_and(|epoch| epoch != endpoint::epoch());
-    // An error tells the user to sign in again, so that button must not wait for the next check.
-    let is_idle = poller.borrow().epoch.is_some();
-    let may_have_expired =
-        is_idle && take_login_rejection() && poller.borrow().cached.access != Access::Expired;
-    if (has_moved || may_have_expired || poller.borrow().next_poll <= real_now())
+    if (has_moved || poller.borrow().next_poll <= real_now())
         && (Host::is_node() || may_be_rejected || status.connected_nodes > 0)
     {
         // Send no other request until `fetch` has finished and scheduled the next one.
@@ -222,16 +216,15 @@ async fn fetch(poller: Handle<Poller>) {
         }
         Ok(reply) => {
             match reply.status {
-                // Only a new sign-in helps, which changes the epoch.
-                401 => {
-                    access = Access::Expired;
-                    info.user = None;
-                    next_poll = NEVER;
+                403 if cached.stats.is_some()
+                    && problem(&reply).error_kind() == ErrorKind::Denied =>
+                {
+                    endpoint::on_demoted()
                 }
                 403 => {
                     access = Access::KeysOnly;
                     info = fetch_info().await.unwrap_or(info);
-                    next_poll = real_now() + LOGIN_CHECK_INTERVAL;
+                    next_poll = real_now() + ROLE_CHECK_INTERVAL;
                 }
                 // This server is not a cluster.
                 404 => next_poll = NEVER,

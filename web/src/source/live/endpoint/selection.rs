@@ -1,5 +1,6 @@
 //! Decides which addresses to probe and which one to use. It does no I/O. Times are in milliseconds.
 
+use super::login::{Login, LoginState};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -23,19 +24,24 @@ pub struct NodeInfo {
     node: u64,
     is_ready: bool,
     /// `None` if the node accepted no credentials.
-    login: Option<Login>,
+    login: Option<Accepted>,
 }
 
+/// What a server tells a caller whose credentials it accepts. `raftwerk play` lists no members.
 #[derive(Deserialize)]
-struct Login {
+pub struct Accepted {
+    /// Always present, so that no other JSON object passes for this one.
+    #[serde(deserialize_with = "Option::deserialize")]
     user: Option<String>,
     token: Option<Token>,
+    #[serde(default)]
     member_urls: Vec<String>,
+    #[serde(default)]
     disconnected: Vec<u64>,
 }
 
 #[derive(Deserialize)]
-pub struct Token {
+struct Token {
     token: String,
     seconds: u64,
 }
@@ -44,8 +50,18 @@ pub struct Token {
 pub enum Probe {
     Node(NodeInfo),
     /// A server that names no other address, such as `raftwerk play`.
-    Standalone(Option<Token>),
+    Standalone(Option<Accepted>),
     Failed,
+}
+
+impl Probe {
+    /// Whether the server has responded without accepting the credentials. It may only be busy.
+    pub fn lacks_login(&self) -> bool {
+        matches!(
+            self,
+            Probe::Node(NodeInfo { login: None, .. }) | Probe::Standalone(None)
+        )
+    }
 }
 
 /// The condition of the address in use.
@@ -84,13 +100,13 @@ pub struct Selection {
     pub cluster: Option<String>,
     /// The base URL at which another cluster has taken the place of this one.
     pub replaced_at: Option<String>,
-    /// Increases whenever the page changes nodes, or its node comes back.
+    /// Increases whenever the page changes nodes, or its node or login comes back.
     pub epoch: u64,
     pub token: Option<String>,
     renew_token_at: f64,
-    /// After a sign-out, only the password at [`HOME`] can obtain another token.
-    is_signed_out: bool,
-    user: Option<String>,
+    pub login: Login,
+    /// When the cluster last rejected the credentials.
+    rejected_at: Option<f64>,
     condition: Condition,
     /// The page's own origin, which [`HOME`] covers.
     origin: String,
@@ -145,7 +161,17 @@ impl Selection {
 
     pub fn on_sign_out(&mut self) {
         self.token = None;
-        self.is_signed_out = true;
+        self.login.enter(LoginState::SignedOut);
+    }
+
+    /// Handles a 401 from the address in use.
+    pub fn on_rejected(&mut self, now: f64) {
+        self.login.enter(LoginState::Ended);
+        self.rejected_at = Some(now);
+        // A member may only be behind, but the token must not outlast its password.
+        if self.base == HOME {
+            self.token = None;
+        }
     }
 
     /// Handles a broken connection to the address in use.
@@ -159,9 +185,10 @@ impl Selection {
 
     pub fn on_probe(&mut self, now: f64, base: &str, probe: Probe) {
         let is_current = base == self.base;
-        // A response from before the failure says nothing about it, so probe again at once.
+        // A response from before a failure or a rejection says nothing about it, so probe again at once.
         if let Some(Schedule::InFlight { since: sent_at }) = self.probes.remove(base)
-            && matches!(self.condition, Condition::Suspect { since } if is_current && sent_at < since)
+            && (matches!(self.condition, Condition::Suspect { since } if is_current && sent_at < since)
+                || self.rejected_at.is_some_and(|at| sent_at < at))
         {
             return;
         }
@@ -189,8 +216,8 @@ impl Selection {
                 self.on_probe(now, HOME, probe);
             }
             _ if !is_current => {}
-            Probe::Standalone(token) => {
-                self.token = token.map(|token| token.token);
+            Probe::Standalone(login) => {
+                self.on_login(now, login.as_ref());
                 self.node = None;
                 self.members.clear();
                 self.on_response(Condition::Ready);
@@ -205,8 +232,7 @@ impl Selection {
     /// Whether to leave the address in use for this node.
     fn prefers(&self, now: f64, other: &NodeInfo) -> bool {
         // The browser may have another user's password for that address.
-        let is_same_user =
-            |login: &Login| self.node.is_none() || login.user.is_none() || login.user == self.user;
+        let is_same_user = |login: &Accepted| self.login.admits(&login.user);
         other.login.as_ref().is_some_and(is_same_user)
             && (self.is_unresponsive(now) || other.is_ready && self.stays_unready(now))
     }
@@ -222,23 +248,8 @@ impl Selection {
             unready @ Condition::Unready { .. } => unready,
             _ => Condition::Unready { since: now },
         });
-        let Some(login) = info.login else {
-            self.token = None;
-            return;
-        };
-        self.is_signed_out &= self.base != HOME;
-        match login.token.filter(|_| !self.is_signed_out) {
-            None => self.token = None,
-            // Nodes cache each token that is used, so keep one for a tenth of its lifetime.
-            Some(_)
-                if self.token.is_some() && self.user == login.user && now < self.renew_token_at => {
-            }
-            Some(Token { token, seconds }) => {
-                self.token = Some(token);
-                self.renew_token_at = now + seconds as f64 * 100.0;
-            }
-        }
-        self.user = login.user;
+        self.on_login(now, info.login.as_ref());
+        let Some(login) = info.login else { return };
         self.disconnected = login.disconnected;
         if !self.proxies.is_empty() {
             self.members.clone_from(&self.proxies);
@@ -253,6 +264,28 @@ impl Selection {
                 .take(MAX_MEMBERS)
                 .map(|url| format!("{url}/"))
                 .collect();
+        }
+    }
+
+    fn on_login(&mut self, now: f64, accepted: Option<&Accepted>) {
+        let Some(Accepted { user, token, .. }) = accepted else {
+            // A node that is starting accepts nobody, so the token may still be good.
+            self.renew_token_at = now;
+            return;
+        };
+        let previous = self.login.state;
+        self.login.on_accepted(user.clone());
+        if self.login.state != previous {
+            self.epoch += 1;
+        }
+        match token.as_ref().filter(|_| !self.login.state.is_final()) {
+            None => self.token = None,
+            // Nodes cache each token that is used, so keep one for a tenth of its lifetime.
+            Some(_) if self.token.is_some() && now < self.renew_token_at => {}
+            Some(Token { token, seconds }) => {
+                self.token = Some(token.clone());
+                self.renew_token_at = now + *seconds as f64 * 100.0;
+            }
         }
     }
 
@@ -296,7 +329,9 @@ impl Selection {
     /// Whether requests may be sent. After a failure, anything could be listening at a member's
     /// address, so a probe must confirm the cluster again.
     pub fn may_send(&self) -> bool {
-        self.replaced_at.is_none() && (self.base == HOME || self.failed_at().is_none())
+        self.login.state == LoginState::Valid
+            && self.replaced_at.is_none()
+            && (self.base == HOME || self.failed_at().is_none())
     }
 }
 
@@ -415,14 +450,34 @@ mod tests {
     }
 
     #[test]
-    fn token_is_renewed_before_it_expires_and_dropped_on_sign_out() {
+    fn token_is_renewed_before_it_expires_and_dropped_with_its_password() {
         let mut selection = connected();
         selection.token = Some("old".into());
         for (now, expected) in [(1_000.0, "old"), (60_000.0, "t")] {
             selection.on_probe(now, HOME, ready());
             assert_eq!(selection.token.as_deref(), Some(expected));
         }
-        selection.on_probe(60_001.0, HOME, node(|info| info.login = None));
+        selection.on_rejected(60_001.0);
         assert_eq!(selection.token, None);
+    }
+
+    #[test]
+    fn outage_ends_no_login() {
+        let mut selection = connected();
+        selection.on_probe(1.0, HOME, node(|info| info.login = None));
+        selection.on_probe(2.0, HOME, Probe::Failed);
+        assert!(selection.may_send() && selection.token.is_some());
+    }
+
+    #[test]
+    fn only_a_later_probe_resumes_a_login() {
+        let mut selection = connected();
+        assert_eq!(selection.poll_probes(400.0), [HOME]);
+        selection.on_rejected(401.0);
+        selection.on_probe(402.0, HOME, ready());
+        assert!(!selection.may_send());
+        assert_eq!(selection.poll_probes(402.0), [HOME]);
+        selection.on_probe(403.0, HOME, ready());
+        assert!(selection.may_send());
     }
 }
