@@ -228,6 +228,7 @@ impl App {
             }
             Msg::DismissHostNotice => self.overlays.host_notice = false,
         }
+        self.leave_unavailable_range(ctx);
         self.sync_url(ctx);
         true
     }

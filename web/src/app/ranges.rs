@@ -1,5 +1,6 @@
 //! Connects the Ranges view to the app, and opens a range's Raft group on the stage.
 
+use super::overlays::Toast;
 use super::{App, Msg};
 use crate::app::files::OpenedFile;
 use crate::app::frame_loop::Shared;
@@ -234,6 +235,24 @@ impl App {
                 { " " }<button onclick={back}>{ t!("ranges.back") }</button>
             </p>
         })
+    }
+
+    /// Returns to the main group if the live range on screen was merged or removed. Metrics does so too,
+    /// because it describes all nodes.
+    pub(super) fn leave_unavailable_range(&mut self, ctx: &Context<Self>) {
+        let Some((live, name)) = self
+            .live()
+            .and_then(|live| Some((live.clone(), live.range()?)))
+        else {
+            return;
+        };
+        let is_gone = live.is_following() && self.shared.borrow().remote.lacks(&live, &name);
+        if is_gone {
+            self.overlays.toast = Some(Toast::sticky(t!("live.range_gone", name)));
+        }
+        if is_gone || self.console.shows_metrics {
+            self.show_live_range(ctx, None);
+        }
     }
 
     /// Switches the live view to a range's Raft group, or back to the main group for `None`. Does

@@ -177,7 +177,22 @@ async fn a_ranges_stage_writes_its_own_keys_and_transfers_its_leadership() -> Re
     browser.wait_for(has_no_banner).await?;
     browser.click("#tab-cluster").await?;
     browser.click("#show-main").await?;
-    wait_for_key(&browser, "demo/x").await
+    wait_for_key(&browser, "demo/x").await?;
+
+    // Metrics describes all nodes, and not only those of the range.
+    let range = format!("{url}/?mode=live&group=users");
+    browser.goto(&range).await?;
+    browser.find("#show-main").await?;
+    browser.click("#tab-metrics").await?;
+    browser.wait_for(has_no_banner).await?;
+
+    browser.goto(&range).await?;
+    wait_for_key(&browser, "users/demo/x2").await?;
+    cli(&url, &["range", "remove", "users"])?;
+    browser
+        .wait_for_text(".toast", "users was merged or removed")
+        .await?;
+    browser.wait_for_text("#live-status", "3 of 3").await
 }
 
 #[tokio::test]

@@ -79,6 +79,18 @@ impl Remote {
         Some(view.clone())
     }
 
+    /// Whether the cluster has just reported that it has no range of this name.
+    #[must_use]
+    pub fn lacks(&self, live: &Live, name: &str) -> bool {
+        let responses = self.responses.borrow();
+        responses.history.back().is_some_and(|(at, view)| {
+            // A node without a leader may not have caught up with the range map.
+            live.latest_time() < at + MAX_RESPONSE_AGE
+                && view.leader.is_some()
+                && view.map.named(name).is_none()
+        })
+    }
+
     /// The scene at the time being viewed. `main` is the main group's view, and `logs` is that of the
     /// group in focus.
     #[must_use]
