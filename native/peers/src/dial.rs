@@ -188,16 +188,13 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 handshake_timeout = connect_timeout;
                 duplicate_check = DuplicateCheck::default();
                 backoff = Backoff::new(&peers.timing);
-                let mut last_response = Instant::now();
-                let disconnect = run_connection(peers, link, socket, &mut last_response).await;
+                let mut silence = Duration::ZERO;
+                let disconnect = run_connection(peers, link, socket, &mut silence).await;
                 // A peer that has missed a ping failed when it fell silent, long before the timeout.
-                let was_silent =
-                    last_response.elapsed() > 2 * ping_interval(peers.timing.election_min);
-                let failed_at = if was_silent {
-                    last_response
-                } else {
-                    Instant::now()
-                };
+                let mut failed_at = Instant::now();
+                if silence > 2 * ping_interval(peers.timing.election_min) {
+                    failed_at -= silence;
+                }
                 peers
                     .links
                     .on_disconnected(link, &disconnect.reason(), failed_at.into_std());
@@ -375,7 +372,7 @@ async fn run_connection(
     peers: &Peers,
     link: &Link,
     socket: Socket,
-    last_response: &mut Instant,
+    silence: &mut Duration,
 ) -> Disconnect {
     let (sink, stream) = socket.split();
     let writer = Writer::new(sink, link, &peers.timing);
@@ -384,7 +381,7 @@ async fn run_connection(
     tokio::select! {
         // A busy writer must not use up the task's budget before the pongs are read.
         biased;
-        disconnect = read_pongs(peers, link, stream, started_at, last_response) => disconnect,
+        disconnect = read_pongs(peers, link, stream, started_at, silence) => disconnect,
         Err(disconnect) = write_frames(peers, link, writer, started_at) => disconnect,
     }
 }
@@ -395,14 +392,13 @@ async fn read_pongs(
     link: &Link,
     mut stream: SplitStream<Socket>,
     started_at: Instant,
-    last_response: &mut Instant,
+    silence: &mut Duration,
 ) -> Disconnect {
     let timing = &peers.timing;
     let interval = ping_interval(timing.election_min);
     // Silence is counted in ticks, so that a pause of this process counts as one at most.
     let mut check = tokio::time::interval(interval);
     check.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut silence = Duration::ZERO;
     let mut last_periodic_pong = started_at;
     let mut transit = TransitReporter::new(&peers.groups, link.id, timing);
     loop {
@@ -410,10 +406,10 @@ async fn read_pongs(
             biased;
             incoming = stream.next() => incoming,
             _ = check.tick() => {
-                if silence >= duration(timing.election_max) {
+                if *silence >= duration(timing.election_max) {
                     return Disconnect::Lost("no response within an election timeout".to_string());
                 }
-                silence += interval;
+                *silence += interval;
                 continue;
             }
         };
@@ -439,8 +435,7 @@ async fn read_pongs(
             }
             other => return classify_close(other),
         }
-        *last_response = now;
-        silence = Duration::ZERO;
+        *silence = Duration::ZERO;
     }
 }
 
@@ -614,7 +609,8 @@ mod tests {
                 std::thread::sleep(pause);
             }
         });
-        let disconnect = run_connection(peers, &link, socket, &mut Instant::now()).await;
+        let mut silence = Duration::ZERO;
+        let disconnect = run_connection(peers, &link, socket, &mut silence).await;
         assert_eq!(
             disconnect.reason(),
             "no response within an election timeout"

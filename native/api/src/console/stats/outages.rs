@@ -4,6 +4,9 @@
 //! lost S1 and S3. So a node counts as failed only while none of its links works: S1 and S3 still had
 //! each other. Any other broken link is reported as a link, without blaming either end. So are
 //! links that all break together, because any of the running nodes may be the healthy one.
+//!
+//! Two nodes that hang together seem to keep their link, because neither reports anything. They differ
+//! from running nodes in that they notice no fault until they wake.
 
 use raftwerk_wire::metrics::{HISTORY_SECONDS, MAX_LISTED, Outage};
 use serde::{Deserialize, Serialize};
@@ -66,7 +69,7 @@ pub fn find(mut reports: Vec<LinkReport>, now: u64) -> Vec<Outage> {
     let mut network = Network::default();
     let mut open: BTreeMap<(u64, Option<u64>), Outage> = BTreeMap::new();
     let mut all = Vec::new();
-    for report in reports {
+    for &report in &reports {
         let was_down = network.is_up(report.node, report.peer) == Some(false);
         network.apply(report);
         let has_broken = report.is_up == Some(false) && !was_down;
@@ -107,6 +110,7 @@ pub fn find(mut reports: Vec<LinkReport>, now: u64) -> Vec<Outage> {
         }
     }
     all.extend(open.into_values());
+    let mut all = blame_hung_peers(&all, &reports, now);
     all.sort_by_key(|outage| outage.start);
     let of_nodes = Vec::from_iter(all.iter().copied().filter(|outage| outage.peer.is_none()));
     let oldest = now.saturating_sub(HISTORY_SECONDS * 1_000);
@@ -119,6 +123,44 @@ pub fn find(mut reports: Vec<LinkReport>, now: u64) -> Vec<Outage> {
     let mut kept = all.split_off(all.len().saturating_sub(MAX_LISTED));
     kept.sort_by_key(|outage| outage.start);
     kept
+}
+
+/// Replaces the outage of a node that none of its peers noticed with outages of those peers.
+fn blame_hung_peers(outages: &[Outage], reports: &[LinkReport], now: u64) -> Vec<Outage> {
+    let mut all = Vec::new();
+    for &outage in outages {
+        // A peer may have noticed only as it woke, just before the end.
+        let noticed_by = outage.end.unwrap_or(now).saturating_sub(SPREAD_MS);
+        let lost = |node: u64, peer: u64| {
+            let own = reports
+                .iter()
+                .filter(|report| (report.node, report.peer) == (node, peer));
+            let (earlier, later): (Vec<&LinkReport>, _) =
+                own.partition(|report| report.at <= outage.start);
+            let mut during = earlier.last().into_iter().chain(&later);
+            during.any(|report| report.at <= noticed_by && report.is_up == Some(false))
+        };
+        let peers = BTreeSet::from_iter(reports.iter().map(|report| report.peer));
+        if outage.peer.is_some()
+            || noticed_by <= outage.start
+            || peers.iter().any(|peer| lost(*peer, outage.node))
+        {
+            all.push(outage);
+            continue;
+        }
+        let had_failed = |peer: u64| {
+            outages.iter().any(|other| {
+                (other.node, other.peer) == (peer, None)
+                    && other.start <= outage.start + SPREAD_MS
+                    && other.end.is_none_or(|end| end >= noticed_by)
+            })
+        };
+        let hung = peers
+            .into_iter()
+            .filter(|peer| lost(outage.node, *peer) && !had_failed(*peer));
+        all.extend(hung.map(|node| Outage { node, ..outage }));
+    }
+    all
 }
 
 /// Whether the failures of a link's ends account for its outage, or may yet turn out to.
@@ -220,6 +262,20 @@ mod tests {
         assert_eq!(
             outages(&[1, 2, 3], &lost),
             ["S1-S3 10..32", "S1-S2 10..33", "S2-S3 11..30"]
+        );
+    }
+
+    #[test]
+    fn hung_peers_are_told_apart_from_an_isolated_node() {
+        let by_s1 = [(1, 2, 10, Some(25)), (1, 3, 10, Some(25))];
+        let with = |others: &[_]| outages(&[1, 2, 3], &[&by_s1[..], others].concat());
+        let on_waking = [(2, 1, 24, Some(25)), (3, 1, 24, Some(25))];
+        for others in [&[][..], &on_waking] {
+            assert_eq!(with(others), ["S2 10..25", "S3 10..25"]);
+        }
+        assert_eq!(
+            with(&[(2, 1, 9, Some(25)), (3, 1, 13, Some(25))]),
+            ["S1 10..25"]
         );
     }
 
