@@ -23,6 +23,7 @@ mod tables;
 use crate::base::browser::real_now;
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::live::State;
 use crate::source::live::stats::CachedStats;
 use crate::source::live::timeline_data::LiveTimeline;
 use raftwerk_wire::view::ClusterView;
@@ -37,6 +38,8 @@ const MIN_REDRAW_INTERVAL_MS: f64 = 500.0;
 pub struct ConsoleProps {
     /// The cluster at the time being viewed.
     pub view: Rc<ClusterView>,
+    /// The nodes' conditions at that time.
+    pub state: State,
     /// The timeline, whose span and marks the charts share.
     pub live_timeline: Rc<LiveTimeline>,
     /// The most recently polled metrics.

@@ -89,7 +89,9 @@ impl DataProps {
             _ => return buttons,
         };
         html! { <>
-            if !self.past {
+            if self.past {
+                { button("data-to-now", t!("live.back_to_now"), Some(self.dispatch.reform(|_| Action::End))) }
+            } else {
                 { button(id, t!("lock.unlock"), Some(self.dispatch.reform(|_| Action::Unlock(true)))) }
             }
             <span class="soft">{ hint }</span>
@@ -300,13 +302,20 @@ impl Component for Data {
         };
         let entries = self.listed.iter().flat_map(|listed| &listed.page.entries);
         let rows = entries.map(|entry| Row::of(entry)).collect();
+        // The draft of a new key has an empty name, and so no row in the list.
+        let has_new_draft = props.location.key.as_deref() != Some("")
+            && props.drafts.borrow().iter().any(|(key, _)| key.is_empty());
+        let new_key = html! { <>
+            { t!("data.new_key") }
+            if has_new_draft { <span class="badge unsaved">{ t!("data.unsaved") }</span> }
+        </> };
         let select_all = checkboxes.view(t!("bulk.select_page").to_string(), rows);
         html! {
             <div class={classes!("data", side.is_some().then_some("with-key"))} {ondrop}>
                 <section class="keys" aria-label={t!("data.keys")} aria-busy={busy} {inert}>
                     <div class="heading">
                         { list::path(props) }
-                        { props.link(props.location.with(Some(b"")), "new", t!("data.new_key").into()) }
+                        { props.link(props.location.with(Some(b"")), "new", new_key) }
                     </div>
                     { self.search(ctx) }
                     if props.past {

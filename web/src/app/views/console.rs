@@ -207,7 +207,7 @@ impl App {
                 if allows_faults && status.total > 0 {
                     <FailoverTest {past} {has_spare} run={self.lock.load.clone()} {dispatch} />
                 }
-                <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={cached} {dispatch} />
+                <Console view={self.feed.view.clone()} state={self.feed.journal.at(self.feed.view.now).1} live_timeline={self.feed.live_timeline.clone()} stats={cached} {dispatch} />
             </main>
             <footer class="timebar">{ self.footer() }</footer>
         </> }

@@ -4,6 +4,7 @@ use super::{ConsoleProps, console_url};
 use crate::base::text::t;
 use crate::base::units::{DASH, format_size, grouped};
 use crate::model::action::Action;
+use crate::model::live::Condition;
 use crate::model::page::DataLocation;
 use crate::source::live::health_log::sentences;
 use raftwerk_core::trace::Role;
@@ -61,10 +62,21 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
             .iter()
             .find(|node| node.id == card.id)
             .unwrap_or(&unknown);
-        let (class, role) = match (card.condition, &card.view) {
-            (NodeCondition::Crashed, _) => ("absent", t!("console.down")),
-            (NodeCondition::Frozen, _) => ("absent", t!("node.frozen")),
-            (NodeCondition::Unknown, _) | (_, None) => ("absent", t!("console.no_contact")),
+        // A supervisor also runs processes that are not members.
+        let condition = props
+            .state
+            .condition(card.id)
+            .unwrap_or(match card.condition {
+                NodeCondition::Up => Condition::Up,
+                NodeCondition::Crashed => Condition::Down,
+                NodeCondition::Frozen => Condition::Frozen,
+                NodeCondition::Unknown => Condition::NoContact,
+            });
+        let (class, role) = match (condition, &card.view) {
+            (Condition::Down, _) => ("absent", t!("console.down")),
+            (Condition::Frozen, _) => ("absent", t!("node.frozen")),
+            (Condition::Unreachable, _) => ("absent", t!("state.label_unreachable")),
+            (Condition::NoContact, _) | (_, None) => ("absent", t!("console.no_contact")),
             _ if newest.learners.contains(&card.id) => ("", t!("console.learner")),
             (_, Some(view)) if view.role == Role::Leader => ("leader", role_name(view.role)),
             (_, Some(view)) => ("", role_name(view.role)),

@@ -268,10 +268,6 @@ impl Component for KeyDetails {
             [] => t!("data.new_key").to_string(),
             key => bytes::escape_key(key),
         };
-        let failure: Option<&QueryError> = self
-            .failure
-            .as_deref()
-            .and_then(|result| result.as_ref().err());
         let is_in_open_version = false;
         let lease = self.lease.as_ref();
         let lease =
@@ -283,12 +279,11 @@ impl Component for KeyDetails {
                     { props.link(props.location.with(None), "close", t!("common.close").into()) }
                 </div>
                 <p id="data-facts" class="soft">{ self.metadata_line() }</p>
-                { for failure.map(failed) }
-                { for self.history.as_deref().map(list::staleness) }
                 <div id="data-now">
                     if let Some(draft) = &self.draft {
                         { self.editor(ctx, draft) }
                     } else {
+                        { self.read_notices() }
                         { self.value_html.clone() }
                         { self.buttons(ctx) }
                     }
@@ -482,6 +477,15 @@ impl KeyDetails {
             let created = props.location.with(Some(&bytes::unescape_key(&draft.name)));
             props.dispatch.emit(Action::Browse(created));
         }
+    }
+
+    /// The error or the staleness of the last read.
+    fn read_notices(&self) -> Html {
+        let failure = self.failure.as_deref();
+        html! { <>
+            { for failure.and_then(|result| result.as_ref().err()).map(failed) }
+            { for self.history.as_deref().map(list::staleness) }
+        </> }
     }
 
     /// The line below the title, with the key's version, revisions, size and range.

@@ -6,7 +6,7 @@ use crate::model::action::{Action, Selection};
 use crate::source::ranges::labels::name_list;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::ranges::{Health, RangeChange};
+use raftwerk_wire::ranges::{Health, RangeChange, check_name};
 use raftwerk_wire::view::NodeCondition;
 use wasm_bindgen::JsCast;
 use web_sys::HtmlInputElement;
@@ -64,7 +64,11 @@ impl RangesProps {
         let onsubmit = self.dispatch.reform(move |submit: SubmitEvent| {
             submit.prevent_default();
             let [name, from, to] = RANGE_FIELDS.map(|(id, _)| input_value(id));
-            Action::ChangeRanges(Event::add(&name, &from, &to))
+            // A real cluster would reject the name only after the confirmation.
+            match check_name(&name) {
+                Ok(()) => Action::ChangeRanges(Event::add(&name, &from, &to)),
+                Err(why) => Action::Toast(t!("ranges.rejected", why)),
+            }
         });
         html! { <form {onsubmit}>{ for RANGE_FIELDS.iter().map(field) }<button id="range-add">{ t!("ranges.add") }</button></form> }
     }

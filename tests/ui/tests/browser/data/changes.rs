@@ -258,6 +258,14 @@ async fn editor_points_to_syntax_errors_and_guards_the_edit() -> Result<()> {
             .await?
             == 11
     );
+    // A failed poll does not move Save.
+    let save = browser.center("#data-save").await?;
+    let fail = "window.real = fetch; window.fetch = (path, init) => \
+        path.includes('v1/versions') ? Promise.resolve(new Response('', {status: 500})) : real(path, init)";
+    browser.script(fail).await?;
+    browser.find(".item .wrong").await?;
+    ensure!(browser.center("#data-save").await? == save);
+    browser.script("window.fetch = real").await?;
     press(&browser, "cancel").await?;
     press(&browser, "keep").await?;
     browser.click("#tab-metrics").await?;

@@ -86,12 +86,17 @@ impl KeyDetails {
                         readonly={draft.original.is_some()} value={draft.name.clone()} oninput={on_name_input} />
                 }
                 if let Some(binary) = &draft.binary {
+                    { self.read_notices() }
                     <p id="data-binary" class="value soft">{ t!("data.binary_draft", count = grouped(binary.len() as u64)) }</p>
                 } else {
-                    <div class="numbered">
-                        <LineNumbers {lines} />
-                        <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} spellcheck="false" autocapitalize="off" autocorrect="off"
-                            {wrap} readonly={self.busy} value={text.clone()} {oninput} {onscroll} />
+                    // A notice takes its space from the text field, so that Save stays under the pointer.
+                    <div class="field">
+                        { self.read_notices() }
+                        <div class="numbered">
+                            <LineNumbers {lines} />
+                            <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} spellcheck="false" autocapitalize="off" autocorrect="off"
+                                {wrap} readonly={self.busy} value={text.clone()} {oninput} {onscroll} />
+                        </div>
                     </div>
                     if let Some(syntax) = draft.syntax(&self.key) { <SyntaxCheck {syntax} {text} /> }
                 }
