@@ -6,6 +6,10 @@ const SILENCE_MS = 7000;
 // Random, so that a room full of phones does not return at the same moment.
 const pause = () => new Promise((wake) => setTimeout(wake, 100 + Math.random() * 400));
 
+async function untilVisible() {
+  while (document.hidden) await new Promise((wake) => addEventListener("visibilitychange", wake, { once: true }));
+}
+
 /** An answer that another attempt would only repeat. */
 export class Refusal extends Error {
   constructor({ kind, detail, range }) {
@@ -57,14 +61,18 @@ export class Client {
     return (this.#lastWrite = this.#lastWrite.then(write, write));
   }
 
-  /** Calls `show` with a map of all keys under a prefix whenever they change. Ends only if refused. */
-  mirror(prefix, show, showNode) {
+  /**
+   * Calls `show` with a map of all keys under a prefix whenever they change. Ends only if refused.
+   * With `onlyVisible`, a hidden tab gives up its connection, because all tabs share six to a server.
+   */
+  mirror(prefix, show, showNode, { onlyVisible } = {}) {
     const query = `prefix=${encodeURIComponent(prefix)}`;
     let items, revision;
     return this.#repeat(async (node) => {
       try {
         if (!items) [items, revision] = await this.#list(query);
-        for await (const update of this.#watch(node, `${query}&from=${revision + 1}`)) {
+        if (onlyVisible) await untilVisible();
+        for await (const update of this.#watch(node, `${query}&from=${revision + 1}`, onlyVisible)) {
           for (const { did, ...item } of update.changes) {
             if (did === "put") items.set(item.key, item);
             else items.delete(item.key);
@@ -127,8 +135,9 @@ export class Client {
   }
 
   /** Not EventSource, which can neither send a token nor move to another node. */
-  async *#watch(node, query) {
+  async *#watch(node, query, onlyVisible) {
     const stop = new AbortController();
+    if (onlyVisible) addEventListener("visibilitychange", () => stop.abort(), { signal: stop.signal });
     const countSilence = () => setTimeout(() => stop.abort(), SILENCE_MS);
     let timer = countSilence();
     try {

@@ -6,13 +6,23 @@ import { Poll, randomWord } from "./poll.js";
 
 const $ = (id) => document.getElementById(id);
 const isStudent = location.hash.length > 1;
-const poll = new Poll(isStudent ? location.hash.slice(1) : sessionStorage.poll);
-const voter = (localStorage.voter ??= randomWord(12));
+const tab = storage("sessionStorage");
+const poll = new Poll(isStudent ? location.hash.slice(1) : tab.poll);
+const voter = (storage("localStorage").voter ??= randomWord(12));
 const login = { user: "", password: "" };
 const lecturer = new Client(login);
 
 /** The revision of the question on the screen. */
 let shown;
+
+/** A browser that blocks cookies has no storage. The values then last until the page is reloaded. */
+function storage(name) {
+  try {
+    return window[name] ?? {};
+  } catch {
+    return {};
+  }
+}
 
 /** Screen readers announce each write, even of the same text. */
 function setText(element, text) {
@@ -77,7 +87,7 @@ function makeRow(answer, at) {
 
 function follow() {
   const refused = (error) => (error.kind === "unauthenticated" ? showEnd() : showError(error));
-  poll.follow(voter, show, showNode).catch(refused);
+  poll.follow(voter, show, showNode, { onlyVisible: isStudent }).catch(refused);
   // Only the wall asks for the nodes: a room full of phones would keep them busy.
   if (!isStudent) followNodes(poll.student, poll.question, $("nodes"), $("node")).catch(refused);
 }
@@ -85,7 +95,7 @@ function follow() {
 function showForm(visible) {
   $("form").hidden = !visible;
   $("results").hidden = visible;
-  $("running").hidden = !sessionStorage.poll;
+  $("running").hidden = !tab.poll;
 }
 
 /** Runs a step that needs the lecturer's rights. */
@@ -103,18 +113,18 @@ async function asLecturer(step) {
 async function ask() {
   const answers = $("choices").value.split("\n").filter((line) => line.trim());
   if (answers.length < 2 || answers.length > 8) throw new Error("give 2 to 8 answers");
-  const isNew = !sessionStorage.poll;
+  const isNew = !tab.poll;
   await lecturer.discover();
   if (isNew) await poll.open(lecturer);
   await poll.ask(lecturer, $("text").value, answers);
-  sessionStorage.poll = poll.code;
+  tab.poll = poll.code;
   if (isNew) follow();
   showForm(false);
 }
 
 async function end() {
   await poll.close(lecturer);
-  delete sessionStorage.poll;
+  delete tab.poll;
   location.replace(`${$("link").origin}/poll`);
 }
 
@@ -134,6 +144,6 @@ async function startLecturer() {
 }
 
 onhashchange = () => location.reload();
-if (isStudent || sessionStorage.poll) follow();
+if (isStudent || tab.poll) follow();
 else showForm(true);
 if (!isStudent) startLecturer();

@@ -76,9 +76,9 @@ export class Poll {
   }
 
   /** Calls `show` with the question and its counts whenever they change; with null if there is none. */
-  async follow(voter, show, showNode) {
+  async follow(voter, show, showNode, options) {
     await this.student.discover();
-    await this.student.mirror(this.prefix, (items) => show(this.#count(items, voter)), showNode);
+    await this.student.mirror(this.prefix, (items) => show(this.#count(items, voter)), showNode, options);
   }
 
   #count(items, voter) {

@@ -237,3 +237,37 @@ async fn shared_port_serves_the_poll_but_rejects_faults() -> Result<()> {
     phone.tap(".answer:nth-child(2)").await?;
     wait_for_counts(&phone, "0,1,0,0").await
 }
+
+#[tokio::test]
+async fn student_needs_no_storage_and_a_hidden_tab_no_connection() -> Result<()> {
+    let (_nodes, ports) = cluster()?;
+    enable_auth(ports[0])?;
+    let (screen, phone) = start_poll(ports[0]).await?;
+    let source = "for (const name of ['localStorage', 'sessionStorage'])
+            Object.defineProperty(window, name, { get() { throw new Error('blocked') } });
+        window.watches = [];
+        const send = fetch;
+        window.fetch = (url, request) => {
+            if (url.includes('/watch')) watches.push(request.signal);
+            return send(url, request);
+        };
+        window.hide = (value) => {
+            Object.defineProperty(document, 'hidden', { value, configurable: true });
+            document.dispatchEvent(new Event('visibilitychange', { bubbles: true }));
+        };";
+    let script = serde_json::json!({ "source": source });
+    phone
+        .devtools("Page.addScriptToEvaluateOnNewDocument", script)
+        .await?;
+    phone.script("location.reload()").await?;
+    phone
+        .wait_for("return window.watches?.length && answers.children.length")
+        .await?;
+    phone.script("hide(true)").await?;
+    phone.tap(".answer:nth-child(2)").await?;
+    wait_for_counts(&screen, "1,1,0,0").await?;
+    let has_no_watch = "return watches.every(signal => signal.aborted)";
+    ensure!(phone.script(has_no_watch).await? == true);
+    phone.script("hide(false)").await?;
+    wait_for_counts(&phone, "1,1,0,0").await
+}
