@@ -213,3 +213,14 @@ class Cluster:
     def run(self, *arguments: str) -> None:
         """Runs a command that is safe to repeat, which an election can make necessary."""
         self.wait_for(f"`{' '.join(arguments)}` to succeed", lambda: self.try_run(*arguments))
+
+    def restore(self, file: str) -> None:
+        """Restores a backup, unless an earlier attempt has finished and so left its keys."""
+
+        def is_restored() -> bool:
+            endpoint = self.endpoint(min(self.processes))
+            result = self.cli("restore", file, f"--endpoint={endpoint}", "--timeout=60s")
+            print(f"restore {file}: {result.returncode} {result.stderr}", flush=True)
+            return result.returncode == 0 or "already has keys" in result.stderr
+
+        self.wait_for(f"the restore of {file}", is_restored)

@@ -26,7 +26,7 @@ def restart(cluster: Cluster) -> None:
     if promises.uses_tls:
         check_certificates(cluster)
     if promises.interrupted[:1] == ["restore"]:
-        cluster.run(*promises.interrupted)
+        cluster.restore(promises.interrupted[1])
     promises.interrupted = []
     cluster.wait_until_ready()
     # If a node has started a cluster of its own, the others will lack its new keys.

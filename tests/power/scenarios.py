@@ -146,7 +146,7 @@ def restore(cluster: Cluster) -> None:
     start_initial_members(cluster, 3)
     cluster.promises.interrupted = ["restore", "host4/lost.backup"]
     cluster.allow_cuts()
-    cluster.run(*cluster.promises.interrupted)
+    cluster.restore("host4/lost.backup")
     cluster.promises.interrupted = []
     cluster.mark()
     cluster.write(3)

@@ -4,7 +4,6 @@
 pub mod backup_file;
 pub mod credentials;
 pub mod endpoints;
-pub mod older_versions;
 pub mod ranges;
 
 use crate::base::output::{self, CommandKind, Failure, Output};

@@ -37,8 +37,6 @@ pub struct BackupFile {
     pub users: Option<Access>,
     /// The source format.
     pub kind: Kind,
-    /// How many of its keys have a lease.
-    pub leased_keys: u64,
     /// The length of its longest key.
     pub longest_key_bytes: usize,
     /// The stores of the ranges, which follow this one in the file.
@@ -155,12 +153,17 @@ impl BackupFile {
         !header.prefix.is_empty() || !header.range.is_empty()
     }
 
+    /// Whether it has format 1: keys and values, without leases, users or the name of its range.
+    pub fn has_only_keys(&self) -> bool {
+        self.kind == Kind::Raftwerk(1)
+    }
+
     /// Whether it is known if the backed-up cluster had authentication enabled. Since version 0.5.0,
     /// the header says so. In earlier backups only the user list does, and that list is missing from
     /// format 1 and from the backup of a prefix or range.
     pub fn records_protection(&self) -> bool {
         let header = &self.preamble.header;
-        let omits_users = self.is_partial() || self.kind == Kind::Raftwerk(1);
+        let omits_users = self.is_partial() || self.has_only_keys();
         let predates_header_field = ["0.1.", "0.4."]
             .iter()
             .any(|release| header.version.starts_with(release));
@@ -196,7 +199,10 @@ impl BackupFile {
             .as_ref()
             .map(|lost| format!("warning: this backup comes from a damaged log: {lost}"));
         let copy = is_database_copy.then(|| copy_warning.to_string());
-        [omission, lost, copy].into_iter().flatten()
+        let format_warning = "warning: this backup has format 1, which records no leases or users. \
+                              Its keys become permanent, so delete any stale locks among them";
+        let old_format = self.has_only_keys().then(|| format_warning.to_string());
+        [omission, lost, copy, old_format].into_iter().flatten()
     }
 
     /// Reads this store from its start. Readers share the file offset, so earlier ones become
@@ -334,18 +340,15 @@ fn check_store(
 ) -> Result<BackupFile, BackupError> {
     let mut progress = Progress::new("check", "keys", reader.preamble.header.keys);
     let mut keys = 0;
-    let mut leased_keys = 0;
     let mut longest_key_bytes = 0;
     while let Some(item) = reader.next_key()? {
         if !item.can_be_imported() || item.mod_revision > reader.preamble.header.revision {
             return Err(BackupError::Corrupt("a key has invalid revisions"));
         }
-        let has_lease = item.lease != 0;
-        if has_lease && !reader.preamble.has_lease(item.lease) {
+        if item.lease != 0 && !reader.preamble.has_lease(item.lease) {
             return Err(BackupError::Corrupt("a key refers to a missing lease"));
         }
         keys += 1;
-        leased_keys += u64::from(has_lease);
         longest_key_bytes = longest_key_bytes.max(item.key.len());
         progress.update(keys);
     }
@@ -354,7 +357,6 @@ fn check_store(
         users: users_of(&reader.preamble)?,
         kind: Kind::Raftwerk(reader.format),
         preamble: std::mem::take(&mut reader.preamble),
-        leased_keys,
         longest_key_bytes,
         ranges: Vec::new(),
         file: Arc::clone(file),

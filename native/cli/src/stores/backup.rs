@@ -5,7 +5,7 @@ use crate::base::output::{Failure, Output};
 use crate::base::progress::Progress;
 use crate::client::ClientFlags;
 use crate::client::backup_file::omission_warning;
-use crate::client::endpoints::Endpoints;
+use crate::client::endpoints::{Endpoints, invalid_response};
 use clap::Args;
 use hyper::http::{HeaderValue, header};
 use raftwerk_disk::backup::{BackupHeader, MEDIA_TYPE, PartialBackup, SaveError};
@@ -52,15 +52,12 @@ pub struct BackupFlags {
 /// Streams a backup to a file or to standard output, and summarizes what it contains.
 pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
     let endpoints = accepting_newest_format(endpoints);
-    let mut path = format!(
-        "/v1/backup?read={}&prefix={}",
+    let path = format!(
+        "/v1/backup?read={}&uncommitted={}&prefix={}",
         flags.read,
+        flags.uncommitted,
         percent_encode(&bytes(&flags.prefix, flags.base64)?)
     );
-    // Send this only when set, because older nodes reject the parameter.
-    if flags.uncommitted {
-        path += "&uncommitted=true";
-    }
     if flags.file == Path::new("-") {
         if flags.client_flags.json || flags.force {
             let message = "--json and --force cannot be used when writing the backup to standard \
@@ -68,8 +65,8 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
             return Err(Failure::new("usage", message));
         }
         let mut response = endpoints.open(&path).await?;
+        let warning = warning(omitted(&response)?);
         let written_bytes = download(&mut response, &mut std::io::stdout().lock()).await?;
-        let warning = warning(omitted(&response, flags));
         let warning = warning.map_or(String::new(), |warning| format!("\n{warning}"));
         return Ok(Output {
             json: json!({ "bytes": written_bytes }),
@@ -77,7 +74,7 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
             note: Some(format!("{written_bytes} bytes{warning}")),
         });
     }
-    let (header, bytes, response) = save(&endpoints, &path, &flags.file, flags.force).await?;
+    let (header, bytes) = save(&endpoints, &path, &flags.file, flags.force).await?;
     let file_name = flags.file.display();
     let keys = header.total_keys();
     let revision = header.revision;
@@ -85,7 +82,7 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
         0 => format!("of revision {revision}"),
         ranges => format!("in main and {}", pluralize(ranges, "range")),
     };
-    let omitted = omitted(&response, flags);
+    let omitted = header.omitted_entries;
     let log = match (header.last_term, header.last_index) {
         (Some(term), Some(index)) if flags.uncommitted => {
             format!("; the log ends in term {term} at index {index}")
@@ -107,7 +104,8 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
     })
 }
 
-/// Returns endpoints that request the newest backup format.
+/// Returns endpoints that request the newest backup format. A node of 0.10.0 otherwise omits leases
+/// and users.
 pub fn accepting_newest_format(endpoints: &Endpoints) -> Endpoints {
     let mut endpoints = endpoints.clone();
     let format = HeaderValue::from_static(MEDIA_TYPE);
@@ -115,13 +113,13 @@ pub fn accepting_newest_format(endpoints: &Endpoints) -> Endpoints {
     endpoints
 }
 
-/// Downloads the backup at the API `path` to a file. Returns its header, its size and the response.
+/// Downloads the backup at the API `path` to a file. Returns its header and its size.
 pub async fn save(
     endpoints: &Endpoints,
     path: &str,
     file: &Path,
     force: bool,
-) -> Result<(BackupHeader, u64, ResponseStream), Failure> {
+) -> Result<(BackupHeader, u64), Failure> {
     let partial = create_partial_file(file, force)?;
     let mut response = endpoints.open(path).await?;
     let bytes = download(&mut response, &mut &partial.file).await?;
@@ -130,25 +128,18 @@ pub async fn save(
         outcome_unknown: matches!(err, SaveError::NotSynced(_)),
         ..Failure::new("backup", err.to_string())
     });
-    Ok((saved?.header, bytes, response))
+    Ok((saved?.header, bytes))
 }
 
-/// The number of log entries on the node that the backup omits, or `None` if an older node does not
-/// report it.
-fn omitted(response: &ResponseStream, flags: &BackupFlags) -> Option<u64> {
+/// The number of log entries on the node that the backup omits.
+fn omitted(response: &ResponseStream) -> Result<u64, Failure> {
     let header = response.headers.get(HEADER_OMITTED);
-    let counted = header.and_then(|value| value.to_str().ok()?.parse().ok());
-    // A linearizable backup omits nothing, whatever the node's version.
-    counted.or((flags.read != "stale").then_some(0))
+    let count = header.and_then(|value| value.to_str().ok()?.parse().ok());
+    count.ok_or_else(|| invalid_response("it does not count the omitted entries"))
 }
 
-/// The warning for a backup that omits, or may omit, entries at the end of the log.
-fn warning(omitted: Option<u64>) -> Option<String> {
-    let Some(omitted) = omitted else {
-        let message = "warning: this backup may omit acknowledged writes in the node's log. The \
-                   node's version does not report them; upgrade it to find out";
-        return Some(message.to_string());
-    };
+/// The warning for a new backup that omits entries at the end of the log.
+fn warning(omitted: u64) -> Option<String> {
     omission_warning(omitted).map(|omission| {
         format!("{omission}. If quorum is permanently lost, take another backup with --uncommitted")
     })

@@ -1,5 +1,5 @@
-//! `restore`: restores a backup to a running cluster. An empty cluster gets a full restore; any
-//! other gets the keys and values as ordinary writes (`merge`).
+//! `restore`: restores a whole backup to an empty cluster (`full`), or on request writes its keys and
+//! values into any cluster (`merge`).
 //!
 //! Nothing is written until the whole file has been verified. Keys that required authentication
 //! become public only if the user accepts that (`protection`).
@@ -15,11 +15,10 @@ use crate::base::output::{Failure, Output};
 use crate::client::ClientFlags;
 use crate::client::backup_file::BackupFile;
 use crate::client::endpoints::Endpoints;
-use crate::client::older_versions;
 use crate::client::ranges::{fetch_ranges, with_range};
 use crate::stores::range;
 use clap::Args;
-use full::{FullRestoreBlocker, NextRevision, Restore};
+use full::{NextRevision, Restore};
 use protection::Exposure;
 use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_wire::ranges::{MAIN, MAX_RANGES, RangeMap};
@@ -35,17 +34,21 @@ Examples:
 
 The file is verified before anything is written. If the restore is interrupted, run it again.
 
-An empty cluster gets a full restore, which includes ranges, keys with their revisions, leases, users
-and roles. It keeps its own ranges unless they conflict with the backup's. The cluster appears empty
-and rejects writes until the restore completes. The revision then jumps forward, so watchers must list
-their keys again. With --range, the same applies to a single empty range other than main.
+A full restore needs a cluster without keys. It includes ranges, keys with their revisions, leases,
+users, passwords and roles. The cluster keeps its own ranges unless they conflict with the backup's. It
+appears empty and rejects writes until the restore completes. The revision then jumps forward, so
+watchers must list their keys again. With --range, the same applies to one range other than main.
 
-Otherwise, or with --below or --keys-only, only keys and values are restored. They get new revisions
-and no leases. If keys that required authentication would become public, --keys-only or --allow-public
-is required. The same applies to a backup that does not record whether they did.";
+--keys-only, --below and --overwrite merge the backup into a cluster that has keys. A merge writes only
+keys and values, with new revisions, and skips keys that have a lease in the backup or the cluster. If
+keys that required authentication would become public, --keys-only or --allow-public is required. The
+same applies to a backup that does not record whether they did.";
 
 const CONSENT_FLAGS: &str =
     "--keys-only, or with --allow-public to keep revisions and leases if possible";
+
+const MERGE_ADVICE: &str = "To merge only the keys and values, without leases and users, add \
+                            --keys-only, --overwrite or --below PREFIX";
 
 /// Flags of `raftwerk restore`.
 #[derive(Debug, Args)]
@@ -53,16 +56,16 @@ pub struct RestoreFlags {
     /// File from `raftwerk backup` or `etcdctl snapshot save`, or `-` for standard input.
     #[arg(required_unless_present = "abort")]
     file: Option<PathBuf>,
-    /// Prepend this prefix to every key, to restore alongside existing data.
+    /// Merge, and prepend this prefix to every key.
     #[arg(long, value_name = "PREFIX", allow_hyphen_values = true)]
     below: Option<OsString>,
     /// Decode --below as base64.
     #[arg(long, requires = "below")]
     base64: bool,
-    /// Overwrite existing keys that have a different value.
+    /// Merge if the cluster has keys, and replace those that have a different value.
     #[arg(long)]
     overwrite: bool,
-    /// Restore only keys and values, even if the cluster is empty or the keys would become public.
+    /// Merge only keys and values, even if the cluster is empty or the keys would become public.
     #[arg(long)]
     keys_only: bool,
     /// Accept that keys which required authentication become public.
@@ -105,11 +108,17 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
     let exposure = Exposure::of(endpoints, &file).await?;
     let wants_keys_only = flags.keys_only || !prefix.is_empty();
     // A backup has one store (a set of keys and leases) per Raft group, and `--range` selects one.
-    // If the backup has no store for that range, only the keys and values of its first store are
-    // restored.
+    // If the backup has no store for that range, its first store can only be merged.
     let matching_store = match flags.client_flags.range.as_deref() {
         None => Some(&file),
-        Some(name) => store_for(&file, name)?,
+        Some(name) => match store_for(&file, name)? {
+            None if !wants_keys_only && !flags.overwrite => {
+                // A mistyped range is the more likely cause, and any request reports it.
+                full::first_key(endpoints).await?;
+                return Err(no_full_restore_of(name, &file, exposure));
+            }
+            store => store,
+        },
     };
     // Only a full restore of a whole cluster brings back the backup's users. After any other
     // restore, keys that required authentication may be public, which needs the user's consent.
@@ -156,6 +165,31 @@ fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<Option<&'a BackupFi
     }
 }
 
+/// The error for a `--range` that can only get a merge, because the backup has no store of that name.
+fn no_full_restore_of(range: &str, file: &BackupFile, exposure: Exposure) -> Failure {
+    let obstacle = match range {
+        MAIN => "main can be restored in full only with its whole cluster".to_string(),
+        _ => format!("{} is not a backup of range {range}", file.name),
+    };
+    let message = format!(
+        "{obstacle}. Nothing was changed\nFor a full restore, use an empty cluster and omit --range\n{}",
+        merge_advice(exposure)
+    );
+    Failure::new("not_possible", message)
+}
+
+/// Says how to request a merge. `--keys-only` also accepts public keys, so that must be said too.
+fn merge_advice(exposure: Exposure) -> String {
+    let risk = match exposure {
+        Exposure::Unchanged => "",
+        Exposure::Public => ". Enable authentication first, or keys that required it become public",
+        Exposure::Unknown => {
+            ". The keys would be public, because this cluster has authentication disabled"
+        }
+    };
+    format!("{MERGE_ADVICE}{risk}")
+}
+
 /// Pairs each store of a backup with the endpoints to which its keys are written.
 ///
 /// Normally the endpoints select no range, and the cluster routes each key by the ranges' bounds.
@@ -182,8 +216,7 @@ async fn targets<'a>(
     Ok(targets)
 }
 
-/// Restores the whole backup, or only its keys and values if the cluster is not empty or too old
-/// for a full restore. That fallback needs consent if it would make protected keys public.
+/// Restores the whole backup. If the cluster is not empty, it fails, or merges with `--overwrite`.
 async fn full_or_merge(
     endpoints: &Endpoints,
     file: &BackupFile,
@@ -202,51 +235,67 @@ async fn full_or_merge(
         None if flags.continue_revisions => NextRevision::Seamless,
         None => NextRevision::Clock,
     };
-    // Only a full restore can honor `--revision` or `--continue-revisions`.
-    let must_be_full = start != NextRevision::Clock;
-    // Try a full restore first. The arms that do not return fall back to a merge, which writes only
-    // keys and values, with ordinary transactions.
-    let warning = match begin(endpoints, file, flags).await? {
-        Ok((restore, file)) => return restore.complete(&file, start).await,
-        Err(FullRestoreBlocker::NotEmpty) if must_be_full => {
-            let message = "--revision or --continue-revisions requires an empty cluster. Nothing was \
-                       changed";
-            return Err(Failure::new("not_empty", message));
-        }
-        // A cluster that already has keys does not get the backup's users.
-        Err(FullRestoreBlocker::NotEmpty)
-            if flags.client_flags.range.is_none() && file.enables_authentication() =>
-        {
-            let remedy = "--keys-only. Only an empty cluster gets the backup's users";
-            exposure.check(file, flags.allow_public, remedy)?;
-            None
-        }
-        Err(FullRestoreBlocker::NotEmpty) => None,
-        // A node is too old for a full restore, but this backup has no leases or users to lose.
-        Err(FullRestoreBlocker::TooOld(_))
-            if older_versions::has_only_keys(file) && !must_be_full =>
-        {
-            Some(older_versions::RESTORED_AS_WRITES)
-        }
-        Err(FullRestoreBlocker::TooOld(message)) => {
-            let message = format!("{message}, or restore only keys and values with --keys-only");
-            return Err(Failure::new("too_old", message));
-        }
-    };
+    if let Some((restore, file)) = begin(endpoints, file, flags).await? {
+        return restore.complete(&file, start).await;
+    }
+    if !flags.overwrite {
+        return Err(not_empty(endpoints, flags, exposure).await?);
+    }
+    // A merge does not bring back the backup's users.
+    if flags.client_flags.range.is_none() && file.enables_authentication() {
+        let remedy = "--keys-only. Only an empty cluster gets the backup's users";
+        exposure.check(file, flags.allow_public, remedy)?;
+    }
     let targets = targets(endpoints, file, flags).await?;
     let no_prefix: Arc<[u8]> = Arc::default();
-    let mut output = merge::merge(&targets, &no_prefix, flags.overwrite).await?;
-    output.note = output.note.or(warning.map(str::to_string));
-    Ok(output)
+    merge::merge(&targets, &no_prefix, flags.overwrite).await
 }
 
-/// Begins a full restore. Also returns the backup, adapted to the cluster's ranges and leases.
-/// The inner error means that the cluster cannot accept a full restore.
+/// The error for a cluster that has rejected a full restore. It names a key that is in the way.
+async fn not_empty(
+    endpoints: &Endpoints,
+    flags: &RestoreFlags,
+    exposure: Exposure,
+) -> Result<Failure, Failure> {
+    let map = fetch_ranges(&endpoints.in_range(None)).await?.map;
+    let selected = flags.client_flags.range.as_deref();
+    let found = match selected {
+        Some(name) => full::first_key(endpoints).await?.map(|key| (name, key)),
+        None => layout::any_key(endpoints, &map).await?,
+    };
+    let Some((group, key)) = found else {
+        let message = "keys were being written or migrated, which prevents a full restore. Nothing \
+                       was changed. Stop all clients, and try again";
+        return Ok(Failure::new("not_empty", message));
+    };
+    let owner = match map.ranges.is_empty() {
+        true => "the cluster".to_string(),
+        false if group == MAIN => "the cluster's main group".to_string(),
+        false => format!("range {group}"),
+    };
+    let empty_target = match selected {
+        Some(_) => "delete the range's keys",
+        None => "use an empty cluster",
+    };
+    let mut message = format!(
+        "{owner} already has keys, such as \"{}\". Nothing was changed\n\
+         For a full restore, stop all clients and {empty_target}",
+        encoding::escape_bytes(key.as_bytes())
+    );
+    // A merge cannot choose its revisions.
+    if flags.revision.is_none() && !flags.continue_revisions {
+        message += &format!("\n{}", merge_advice(exposure));
+    }
+    Ok(Failure::new("not_empty", message))
+}
+
+/// Begins a full restore, unless the cluster is not empty. Also returns the backup, adapted to the
+/// cluster's ranges and leases.
 async fn begin(
     endpoints: &Endpoints,
     file: &BackupFile,
     flags: &RestoreFlags,
-) -> Result<Result<(Restore, BackupFile), FullRestoreBlocker>, Failure> {
+) -> Result<Option<(Restore, BackupFile)>, Failure> {
     let attempt = async |file: BackupFile| {
         let started = Restore::begin(endpoints, &file, /* migration_id */ None).await?;
         Ok::<_, Failure>(started.map(|restore| (restore, file)))
@@ -256,13 +305,11 @@ async fn begin(
     }
     let mut map = fetch_ranges(endpoints).await?.map;
     // A new cluster may still be creating the ranges of its `--ranges` flag. A range that appears
-    // after `map` was read makes the attempt fail with `NotEmpty`, although there are no keys. In
-    // that case, retry with the new map for as long as the set of ranges keeps changing.
+    // after `map` was read makes the attempt fail, although there are no keys. In that case, retry
+    // with the new map for as long as the set of ranges keeps changing.
     for _ in 0..MAX_RANGES {
         let started = attempt(layout::adapt(endpoints, file, &map).await?).await?;
-        if !matches!(started, Err(FullRestoreBlocker::NotEmpty))
-            || full::has_keys(endpoints).await?
-        {
+        if started.is_some() || full::first_key(endpoints).await?.is_some() {
             return Ok(started);
         }
         let earlier_map = std::mem::replace(&mut map, range::wait_for_migration(endpoints).await?);
@@ -270,7 +317,7 @@ async fn begin(
             break;
         }
     }
-    Ok(Err(FullRestoreBlocker::NotEmpty))
+    Ok(None)
 }
 
 /// A fingerprint of the range map that changes whenever a range is added or removed, but not when

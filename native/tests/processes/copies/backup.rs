@@ -119,11 +119,11 @@ fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path:
         all,
         "every byte is there"
     );
-    let (status, text) = restore(&[]);
+    let (status, text) = restore(&["--keys-only"]);
     assert!(status == 0 && text.starts_with("wrote 0 of"), "{text}");
 
     run_ok(&["put", "a", "mine", "--endpoint", url]);
-    let (status, reason) = restore(&[]);
+    let (status, reason) = restore(&["--keys-only"]);
     assert!(
         status == 1 && reason.contains("value: a.") && reason.contains("--overwrite"),
         "{reason}"
@@ -151,13 +151,16 @@ async fn a_value_at_a_raised_request_limit_is_restored() {
     let put = cluster.client(1).post("/v3/kv/put", &put).await;
     assert_eq!(put.status, 200);
     let file = temp_dir.path().join("all.backup");
-    for [command, argument] in [
-        ["backup", path_str(&file)],
-        ["del", "big"],
-        ["restore", path_str(&file)],
-    ] {
+    for [command, argument] in [["backup", path_str(&file)], ["del", "big"]] {
         run_ok(&[command, argument, "--endpoint", &url]);
     }
+    run_ok(&[
+        "restore",
+        path_str(&file),
+        "--keys-only",
+        "--endpoint",
+        &url,
+    ]);
     assert_eq!(run_ok(&["get", "big", "--endpoint", &url]).len(), 3_000_000);
 }
 

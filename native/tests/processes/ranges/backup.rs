@@ -60,15 +60,17 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
         assert!(new.header.range == old.header.range && new.header.revision > 1_000_000_000);
     }
 
-    // Restoring into a non-empty cluster writes only the differences, including keys outside a
-    // range's bounds.
+    // A merge writes only the differences, and no key that had a lease.
     new.run(1, "del lock --range low").unwrap();
+    new.run(1, "del c").unwrap();
     new.run(1, "put n 2").unwrap();
-    let rejected = new.run(1, &format!("restore {file}")).unwrap_err();
+    let rejected = new
+        .run(1, &format!("restore {file} --keys-only"))
+        .unwrap_err();
     assert!(rejected.contains("1 of 6 keys exist"), "{rejected}");
     let printed = new.run(1, &format!("restore {file} --overwrite")).unwrap();
     assert!(printed.starts_with("wrote 2 of 6 keys"), "{printed}");
-    assert_eq!(new.run(1, "get lock --range low").unwrap(), "held");
+    assert!(new.run(1, "get lock --range low").is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -206,7 +208,7 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
     let anonymous = format!("{ca} --endpoint https://@4");
     cluster.expect_change(
         &format!("restore copy2 {anonymous}"),
-        "authentication is now enabled",
+        "authentication is now enabled, with the backup's users and passwords",
     );
     cluster.expect_curl(
         &format!("{ca} --http1.1 https://@4/v1/kv/user/1"),

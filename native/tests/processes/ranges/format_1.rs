@@ -16,11 +16,19 @@ async fn a_complete_format_1_backup_warns_only_in_an_open_cluster() {
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stderr).unwrap()
     };
-    for line in ["restore", "restore --json", "restore --below copy/"] {
+    for line in [
+        "restore",
+        "restore --keys-only --json",
+        "restore --below copy/",
+    ] {
         let stderr = restore(line);
         assert!(stderr.starts_with(WARNING), "{line}: {stderr}");
+        assert!(
+            line.contains("json") || stderr.contains("stale locks"),
+            "{line}: {stderr}"
+        );
     }
     cluster.add_users().await;
-    let stderr = restore("restore --user root:r");
+    let stderr = restore("restore --keys-only --user root:r");
     assert!(!stderr.contains(WARNING), "{stderr}");
 }

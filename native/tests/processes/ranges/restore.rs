@@ -52,6 +52,65 @@ async fn additional_ranges_get_their_keys_and_share_their_leases() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn restore_merges_only_on_request() {
+    let old = Cluster::with_commands(&["range add high m..", "put a 1", "put n 1"]).await;
+    let file = backup(&old, "all", "");
+    let new = Cluster::with_commands(&["range add high m..", "put stray 1"]).await;
+    for (flags, obstacle) in [
+        ("", r#"range high already has keys, such as "stray""#),
+        (" --range high", r#"such as "stray""#),
+        (" --allow-public", r#"such as "stray""#),
+        (" --range main", "only with its whole cluster"),
+    ] {
+        let error = new.run(1, &format!("restore {file}{flags}")).unwrap_err();
+        for expected in [obstacle, "For a full restore", "--keys-only"] {
+            assert!(error.contains(expected), "{flags}: {error}");
+        }
+        assert!(new.all_keys(1).await.keys().eq(["stray"]), "{flags}");
+    }
+    new.run_all(&[&format!("restore {file} --range high --keys-only")]);
+    assert!(new.all_keys(1).await.keys().eq(["n", "stray"]));
+    // In an empty cluster, `--overwrite` has nothing to merge with.
+    let empty = Cluster::with_commands(&[]).await;
+    let printed = empty.run(1, &format!("restore {file} --overwrite --json"));
+    let printed: serde_json::Value = serde_json::from_str(&printed.unwrap()).unwrap();
+    assert_eq!(printed["whole"], true);
+}
+
+/// The backup has no ranges, so its one store is compared with each of the cluster's groups.
+#[tokio::test(flavor = "multi_thread")]
+async fn overwrite_compares_every_range_and_makes_no_lock_permanent() {
+    let cluster = Cluster::with_commands(&[
+        "lease grant 3600 --id 7",
+        "put a old",
+        "put b old",
+        "put n old",
+        "put o old",
+        "put p old",
+        "put q lock --lease 7",
+    ])
+    .await;
+    let restore = format!("restore {} --overwrite", backup(&cluster, "all", ""));
+    cluster.run_all(&[
+        "del p",
+        "del q",
+        "put a new",
+        "put b lock --lease 7",
+        "range add high m..",
+        "put n new",
+    ]);
+    let printed = cluster.run(1, &restore).unwrap();
+    let counts = "1 were there already, 2 had another value; skipped 2 keys with a lease";
+    assert!(
+        printed.starts_with("wrote 3 of 6 keys") && printed.contains(counts),
+        "{printed}"
+    );
+    let listed = cluster.run(1, "list").unwrap();
+    assert_eq!(listed, "a\told\nb\tlock\nn\told\no\told\np\told\n");
+    assert_eq!(cluster.all_keys(1).await["b"].lease, Some(7));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn protected_keys_become_public_only_on_request() {
     let old = Cluster::with_commands(&["put a secret", "put n secret", "range add high m.."]).await;
     old.add_users().await;
@@ -77,6 +136,9 @@ async fn protected_keys_become_public_only_on_request() {
     assert!(error.contains("--allow-public"), "{error}");
     public_cluster.run_all(&["put stray 1"]);
     assert_rejected(&full_backup, 1).await;
+    // The advice to merge says what `--keys-only` would accept.
+    let error = public_cluster.run(1, &format!("restore {full_backup}"));
+    assert!(error.unwrap_err().contains("become public"));
     assert_rejected(&format!("{full_backup} --overwrite"), 1).await;
     assert_rejected(&format!("{full_backup} --below new/"), 1).await;
     // The warning about public keys comes first, so it appears even if the restore then fails.
@@ -95,7 +157,7 @@ async fn protected_keys_become_public_only_on_request() {
     assert_eq!(public_cluster.run(1, "get n").unwrap(), "secret");
     // No consent is needed if the cluster has authentication, or gets the backup's users.
     public_cluster.add_users().await;
-    public_cluster.run_all(&[&format!("restore {full_backup} {ROOT}")]);
+    public_cluster.run_all(&[&format!("restore {full_backup} --overwrite {ROOT}")]);
 
     let empty =
         Cluster::with_commands(&["range add low a..f", &format!("restore {full_backup}")]).await;
@@ -121,8 +183,8 @@ async fn an_old_partial_backup_needs_consent_in_an_open_cluster() {
         let mut writer = Writer::new(File::create(&file).unwrap(), &preamble).unwrap();
         items.iter().for_each(|item| writer.push(item).unwrap());
         writer.finish().unwrap();
-        let result = cluster.run(1, &format!("restore {file}"));
-        for consent in ["--keys-only", "--allow-public"] {
+        let result = cluster.run(1, &format!("restore {file} --overwrite"));
+        for consent in ["--keys-only", "--overwrite --allow-public"] {
             cluster.run_all(&[&format!("restore {file} {consent}")]);
         }
         if let Err(error) = &result {

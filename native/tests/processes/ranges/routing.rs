@@ -97,14 +97,14 @@ async fn any_node_serves_keys_of_all_ranges() {
         &leased,
         &backup,
         "del b3",
-        &format!("restore {}", file.display()),
+        &format!("restore {} --keys-only", file.display()),
     ] {
         cluster.run(node, &format!("{line} --range low")).unwrap();
     }
     assert_eq!(cluster.run(1, "get b3").unwrap(), "3");
     // Without `--range`, each key is restored to the range that owns it.
     let restored = cluster
-        .run(node, &format!("restore {}", file.display()))
+        .run(node, &format!("restore {} --keys-only", file.display()))
         .unwrap();
     // Only `x` is written. It is outside the bounds of `low`, so it now goes to `main`.
     assert!(restored.starts_with("wrote 1 of 8 keys"), "{restored}");

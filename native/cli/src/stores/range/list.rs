@@ -44,8 +44,8 @@ fn reported_metrics(
         nodes, mut ranges, ..
     }: ClusterMetrics,
 ) -> Vec<RangeMetrics> {
-    // A node that is down has no version, and an `older` one cannot report metrics.
-    let has_reported = |node: &&NodeMetrics| !node.older && !node.version.is_empty();
+    // A node that is down has no version.
+    let has_reported = |node: &&NodeMetrics| !node.version.is_empty();
     ranges.retain(|metrics| {
         // The default group, `main`, is not in the range map. It has a replica on every node.
         let range = view.map.named(&metrics.name);

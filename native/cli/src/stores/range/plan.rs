@@ -3,10 +3,8 @@
 use super::list::fetch_metrics;
 use crate::base::output::Failure;
 use crate::client::endpoints::{Endpoints, parse_json};
-use crate::client::older_versions;
 use hyper::http::Method;
 use raftwerk_wire::metrics::{ClusterMetrics, LARGE_MIGRATION_BYTES, format_size, pluralize};
-use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, Migration, RangeChange, RangeMap, RangePlan, RangesView};
 use serde_json::json;
 
@@ -19,16 +17,10 @@ pub async fn validate(
     check(view, change)?;
     let endpoints = endpoints.read_only();
     let body = json!(change).to_string().into();
-    match older_versions::request_from_upgraded(&endpoints, Method::POST, "/v1/ranges/plan", body)
-        .await
-    {
-        Ok(response) => Ok(parse_json::<RangePlan>(&response)?.migration),
-        Err(failure) if failure.server_error == Some(ErrorKind::NoSuchPath) => {
-            older_versions::plan(view, change)
-                .map_err(|err| rejected("not_possible", err.to_string()))
-        }
-        Err(failure) => Err(failure),
-    }
+    let (_, response) = endpoints
+        .request(Method::POST, "/v1/ranges/plan", body)
+        .await?;
+    Ok(parse_json::<RangePlan>(&response)?.migration)
 }
 
 /// Rejects a change that involves an unavailable range, because it could never complete. Also
@@ -85,28 +77,18 @@ fn summary(plan: &Migration) -> Vec<String> {
         to,
         ..
     } = plan;
-    let mut lines = vec![format!("Keys move from {source} to {target}.")];
-    // Empty bounds normally mean all keys. But an older cluster cannot plan a migration, so the
-    // client plans it without a size, and with empty bounds if the server will choose the split key.
-    let has_unknown_bounds = from.is_empty() && to.is_empty() && plan.size.is_none();
-    if !has_unknown_bounds {
-        lines.push(format!(
-            "  Interval: {}..{}",
-            from.escape_debug(),
-            to.escape_debug()
-        ));
-    }
-    lines.push(match &plan.size {
-        Some(moved) if moved.keys == 0 => {
-            "  Data:     the interval is empty, so no keys move".into()
-        }
-        Some(moved) => format!(
+    let mut lines = vec![
+        format!("Keys move from {source} to {target}."),
+        format!("  Interval: {}..{}", from.escape_debug(), to.escape_debug()),
+    ];
+    lines.extend(plan.size.as_ref().map(|moved| match moved.keys {
+        0 => "  Data:     the interval is empty, so no keys move".into(),
+        keys => format!(
             "  Data:     {}, {}",
-            pluralize(moved.keys, "key"),
+            pluralize(keys, "key"),
             format_size(moved.bytes)
         ),
-        None => "  Data:     unknown until all nodes are upgraded".into(),
-    });
+    }));
     if !plan.is_merge() {
         let nodes = Vec::from_iter(plan.new_replicas.iter().map(ToString::to_string));
         lines.push(format!("  Nodes:    {}", nodes.join(", ")));
@@ -157,18 +139,11 @@ fn impact(plan: &Migration, map: &RangeMap) -> Vec<String> {
 /// Warns about a migration that is slow to copy, or that brings its target near the quota.
 fn warnings(plan: &Migration, metrics: &ClusterMetrics) -> Vec<String> {
     let Migration { source, target, .. } = plan;
-    let total_bytes = |name: &str| {
-        let group = metrics.ranges.iter().find(|group| group.name == name);
-        group.map_or(0, |group| group.bytes)
+    let Some(size) = &plan.size else {
+        return Vec::new();
     };
-    let (moved_bytes, target_bytes_after) = match &plan.size {
-        Some(size) => (size.bytes, size.target_bytes),
-        // An older cluster does not report the size, so assume that the whole source moves.
-        None => (
-            total_bytes(source),
-            total_bytes(source) + total_bytes(target),
-        ),
-    };
+    let moved_bytes = size.bytes;
+    let target_bytes_after = size.target_bytes;
     let mut lines = Vec::new();
     if moved_bytes > LARGE_MIGRATION_BYTES {
         lines.push(format!(

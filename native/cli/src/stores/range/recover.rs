@@ -9,7 +9,6 @@ use crate::base::output::{Failure, Output, print_stderr, warn};
 use crate::client::ClientFlags;
 use crate::client::backup_file::{BackupFile, Kind};
 use crate::client::endpoints::{Endpoints, RETRY_DELAY, parse_json};
-use crate::client::older_versions;
 use crate::stores::backup::{accepting_newest_format, create_partial_file, save};
 use crate::stores::recover::{LOST_LOCKS, confirm};
 use crate::stores::restore::full::{NextRevision, Restore};
@@ -360,7 +359,7 @@ impl Driver for Recovery<'_> {
     ) -> Result<Output, Failure> {
         let interrupted = |failure: Failure| self.interrupted(&failure.detail);
         let started = Restore::begin(&self.range_endpoints, &store, migration_id).await;
-        let Ok(restore) = started.map_err(interrupted)? else {
+        let Some(restore) = started.map_err(interrupted)? else {
             let name = &self.range.name;
             let message =
                 format!("another client has already written keys to range {name}; they were kept");
@@ -456,7 +455,7 @@ async fn save_replica(
         overwrite,
     )
     .await;
-    let (header, ..) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
+    let (header, _) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
     if header.node != node {
         // Remove the file, because its name has the wrong node ID.
         let _ = std::fs::remove_file(file);
@@ -507,8 +506,8 @@ fn add_stores<'a>(
     let header = &file.preamble.header;
     // Some older backups of a single range do not record which intervals the range owned. Such a
     // backup names its range in the header, unless it has the first format, which stores no name.
-    let lacks_recorded_bounds = header.complete_intervals.is_none()
-        && (!header.range.is_empty() || older_versions::has_only_keys(file));
+    let lacks_recorded_bounds =
+        header.complete_intervals.is_none() && (!header.range.is_empty() || file.has_only_keys());
     if !header.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
         // A prefix backup or an etcd snapshot is not known to hold any interval completely. With no
         // intervals, the plan does not use it, and the check below rejects it.
@@ -516,9 +515,12 @@ fn add_stores<'a>(
     } else if lacks_recorded_bounds {
         // Assume that the backup had the range's current bounds. If keys have ever migrated into
         // the range, the backup may predate that and lack them, so it counts as partial.
-        let role = match older_versions::has_all_keys_of(range) {
-            true => Role::Own,
-            false => Role::Partial,
+        print_stderr(
+            "warning: this backup does not record its range and may belong to a different one",
+        );
+        let role = match range.received {
+            0 => Role::Own,
+            _ => Role::Partial,
         };
         planner.add(role, range_keys(&range.from, &range.to), file);
     } else {

@@ -9,7 +9,6 @@ use crate::base::output::{Failure, Output};
 use crate::base::progress::Progress;
 use crate::client::backup_file::BackupFile;
 use crate::client::endpoints::{Endpoints, invalid_response, parse_json};
-use crate::client::older_versions;
 use crate::client::ranges::{fetch_ranges, with_range};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -59,18 +58,9 @@ pub struct Restore {
     target_lead: u64,
 }
 
-/// Why a cluster cannot accept a full restore. Nothing was changed.
-pub enum FullRestoreBlocker {
-    /// It has keys, or ranges that the backup lacks.
-    NotEmpty,
-    /// A member runs an older version, as this message says.
-    TooOld(String),
-}
-
 impl Restore {
-    /// Starts a full restore if the cluster can accept one, and creates the ranges that it lacks.
-    /// The inner error means that the cluster cannot accept a full restore, and that nothing was
-    /// changed.
+    /// Starts a full restore, and creates the ranges that the cluster lacks. Returns `None`, with
+    /// nothing changed, if the cluster has keys or ranges that the backup lacks.
     ///
     /// `migration_id` is set only by `range recover`, if keys were migrating into the range and
     /// `file` already includes them.
@@ -78,7 +68,7 @@ impl Restore {
         endpoints: &Endpoints,
         file: &BackupFile,
         migration_id: Option<u64>,
-    ) -> Result<Result<Restore, FullRestoreBlocker>, Failure> {
+    ) -> Result<Option<Restore>, Failure> {
         let random = generate_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
         let endpoints = endpoints.idempotent();
         let header = &file.preamble.header;
@@ -95,10 +85,10 @@ impl Restore {
         let ranges_chunk = metadata_chunk(header.ranges.clone(), no_users, no_lead);
         let begin = migration_id.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
         let Err(failure) = restore.step(&begin, ranges_chunk).await else {
-            return Ok(Ok(restore));
+            return Ok(Some(restore));
         };
-        let message = match failure.server_error {
-            Some(ErrorKind::NotEmpty) => return Ok(Err(FullRestoreBlocker::NotEmpty)),
+        match failure.server_error {
+            Some(ErrorKind::NotEmpty) => Ok(None),
             // An interrupted restore has already made the keys of some ranges visible. Continue
             // under its ID if it used the same backup, and fail otherwise.
             Some(ErrorKind::NotPossible) => {
@@ -108,30 +98,16 @@ impl Restore {
                 let earlier_id = unfinished_restore_id(&restore.endpoints).await?;
                 let matching_id = earlier_id.filter(is_for_this_backup);
                 restore.id = matching_id.ok_or(failure)?;
-                return Ok(Ok(restore));
+                Ok(Some(restore))
             }
-            // The node's version has no restore route. If the cluster has keys, report that
-            // instead, because the caller can then merge the backup without an upgrade.
-            Some(ErrorKind::NoSuchPath) if has_keys(&restore.endpoints).await? => {
-                return Ok(Err(FullRestoreBlocker::NotEmpty));
-            }
-            Some(ErrorKind::NoSuchPath) => {
-                "the node's version does not support a full restore. Nothing was done: upgrade it \
-                 first"
-            }
-            Some(ErrorKind::TooOld) => &failure.detail,
             // The `begin` step creates the backup's ranges one by one, so after a server error
             // some of them may exist.
             Some(kind) if kind.status() >= 500 && !header.ranges.is_empty() => {
-                return Err(interrupted(
-                    failure,
-                    "Some ranges may have been created",
-                    RERUN_ADVICE,
-                ));
+                let state = "Some ranges may have been created";
+                Err(interrupted(failure, state, RERUN_ADVICE))
             }
-            _ => return Err(failure),
-        };
-        Ok(Err(FullRestoreBlocker::TooOld(message.to_string())))
+            _ => Err(failure),
+        }
     }
 
     /// Uploads the backup, chooses the revisions at which its stores continue, and makes the data
@@ -221,7 +197,7 @@ impl Restore {
             NextRevision::Clock if clock > smallest_sufficient_clock => Some(LONG_REVISIONS),
             _ => None,
         };
-        let notes = Vec::from_iter(note(file).into_iter().chain(warning));
+        let notes = Vec::from_iter(users_note(file).into_iter().chain(warning));
         let note = (!notes.is_empty()).then(|| notes.join("\n"));
         Ok(Output { note, ..output })
     }
@@ -368,12 +344,13 @@ pub async fn unfinished_restore_id(endpoints: &Endpoints) -> Result<Option<u64>,
     Ok(id.and_then(|text| text.to_str().ok()?.parse().ok()))
 }
 
-/// Whether a list returns any key.
-pub async fn has_keys(endpoints: &Endpoints) -> Result<bool, Failure> {
+/// The first key that a list returns, for messages.
+pub async fn first_key(endpoints: &Endpoints) -> Result<Option<String>, Failure> {
     let (_, response) = endpoints
-        .request(Method::GET, "/v1/kv?limit=1", Bytes::new())
+        .request(Method::GET, "/v1/kv?limit=1&keys_only=true", Bytes::new())
         .await?;
-    Ok(!parse_json::<ListPage>(&response)?.items.is_empty())
+    let first = parse_json::<ListPage>(&response)?.items.into_iter().next();
+    Ok(first.map(|item| item.key))
 }
 
 /// The error for a partly completed restore: the cause, the cluster's state and what to do next.
@@ -388,14 +365,17 @@ fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
     }
 }
 
-/// What the user must know after a full restore about authentication or missing data.
-fn note(file: &BackupFile) -> Option<&'static str> {
+/// What the user must know about the users that a full restore brings back.
+fn users_note(file: &BackupFile) -> Option<&'static str> {
     match &file.users {
-        Some(users) if users.enabled => Some(
-            "authentication is now enabled, with the users from \
-                                              the backup",
+        Some(access) if access.enabled => Some(
+            "authentication is now enabled, with the backup's users and passwords. Repeat any \
+             password change or user deletion that is newer than the backup",
         ),
-        _ if older_versions::has_only_keys(file) => Some(older_versions::RESTORED_ONLY_KEYS),
+        Some(access) if !access.users.is_empty() => Some(
+            "the backup's users and passwords are restored, unless this cluster has authentication \
+             enabled and so keeps its own",
+        ),
         _ => None,
     }
 }

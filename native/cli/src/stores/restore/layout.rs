@@ -4,7 +4,7 @@
 //! had migrated. If it conflicts with a range of the backup, it is removed: two groups number their leases
 //! independently, so their keys cannot always be combined.
 
-use super::full::{has_keys, unfinished_restore_id};
+use super::full::{first_key, unfinished_restore_id};
 use crate::base::output::{Failure, print_stderr};
 use crate::client::backup_file::BackupFile;
 use crate::client::endpoints::Endpoints;
@@ -34,7 +34,7 @@ pub async fn adapt(
     }
     // A cluster with keys cannot get a full restore, unless the keys come from an interrupted
     // restore. The rerun must then divide the backup in the same way as the first run.
-    let is_empty = is_empty(endpoints, map).await?;
+    let is_empty = any_key(endpoints, map).await?.is_none();
     if !is_empty && unfinished_restore_id(endpoints).await?.is_none() {
         return Ok(file.clone());
     }
@@ -59,15 +59,18 @@ pub async fn adapt(
         .map_err(|error| Failure::new("backup", format!("{}: {error}", file.name)))
 }
 
-/// Whether no group has a key.
-async fn is_empty(endpoints: &Endpoints, map: &RangeMap) -> Result<bool, Failure> {
+/// A key of the cluster and the name of its group, unless all groups are empty.
+pub async fn any_key<'a>(
+    endpoints: &Endpoints,
+    map: &'a RangeMap,
+) -> Result<Option<(&'a str, String)>, Failure> {
     let ranges = map.ranges.iter().map(|range| range.name.as_str());
     for name in std::iter::once(MAIN).chain(ranges) {
-        if has_keys(&with_range(endpoints, name)?).await? {
-            return Ok(false);
+        if let Some(key) = first_key(&with_range(endpoints, name)?).await? {
+            return Ok(Some((name, key)));
         }
     }
-    Ok(true)
+    Ok(None)
 }
 
 /// Whether a range shares its name or any keys with one of the backup's ranges.

@@ -3,6 +3,9 @@
 //! Nothing is written until the whole file has been compared with the cluster's keys. Each write is
 //! conditional on the compared revision, so a key that another client changes concurrently is left
 //! alone and reported, and the command is always safe to rerun.
+//!
+//! A merge restores no leases. It skips a key that has one in the file or in the cluster, because
+//! the write would make a lock or a service's record permanent.
 
 use crate::base::encoding;
 use crate::base::output::{Failure, Output};
@@ -10,6 +13,7 @@ use crate::base::progress::Progress;
 use crate::client::backup_file::BackupFile;
 use crate::client::endpoints::{Endpoints, parse_json};
 use crate::client::ranges::{fetch_ranges, with_range};
+use crate::stores::backup::accepting_newest_format;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -17,6 +21,7 @@ use raftwerk_disk::backup::{BackupError, Reader};
 use raftwerk_kv::{MAX_KEY_BYTES, Payload};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::encoding::percent_encode;
+use raftwerk_wire::metrics::pluralize;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use raftwerk_wire::transaction::{StepResult, TxnResult};
@@ -36,7 +41,7 @@ const MAX_EXAMPLES: usize = 5;
 /// What to do with one key of the backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum KeyAction {
-    /// Leave the key alone: the cluster already has this value.
+    /// Leave the key alone: the cluster already has this value, or the key has a lease.
     Skip,
     /// Write it if the key is still at this revision. 0 means that the key must not exist.
     Write(u64),
@@ -47,6 +52,8 @@ enum KeyAction {
 struct Plan {
     /// One action per key, in file order.
     actions: Vec<KeyAction>,
+    /// The number of keys that are skipped because of a lease.
+    leased: usize,
     /// The number of keys that exist with a different value. `examples` holds the first few.
     conflicts: u64,
     examples: Vec<String>,
@@ -72,6 +79,7 @@ pub async fn merge(
         plans.push(compare_all(endpoints, file, key_prefix).await?);
     }
     let total: usize = plans.iter().map(|plan| plan.actions.len()).sum();
+    let leased: usize = plans.iter().map(|plan| plan.leased).sum();
     let conflicts: u64 = plans.iter().map(|plan| plan.conflicts).sum();
     if conflicts > 0 && !overwrite {
         let examples = plans
@@ -115,14 +123,17 @@ pub async fn merge(
         }
     }
     let concurrently_changed = writer.concurrently_changed;
-    let kept = total - to_write;
+    let kept = total - to_write - leased;
     let written = to_write - concurrently_changed.len();
     let (_, first_store) = &stores[0];
-    let line = format!(
+    let mut line = format!(
         "wrote {written} of {total} keys (revision {}): {kept} were there already, {conflicts} had \
          another value",
         first_store.preamble.header.revision
     );
+    if leased > 0 {
+        line += &format!("; skipped {} with a lease", pluralize(leased, "key"));
+    }
     if !concurrently_changed.is_empty() {
         let examples: Vec<&str> = concurrently_changed
             .iter()
@@ -140,11 +151,12 @@ pub async fn merge(
         });
     }
     let output = Output::line(
-        json!({ "written": to_write, "kept": kept, "replaced": conflicts, "whole": false }),
+        json!({ "written": to_write, "kept": kept, "replaced": conflicts, "leased": leased,
+            "whole": false }),
         line,
     );
     Ok(Output {
-        note: skipped_data_warning(stores),
+        note: skipped_users_warning(first_store),
         ..output
     })
 }
@@ -153,32 +165,30 @@ fn join_failure(err: tokio::task::JoinError) -> Failure {
     Failure::new("runtime", err.to_string())
 }
 
-/// Warns about the leases and users in the backup, which a merge does not restore.
-fn skipped_data_warning(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
-    let leased: u64 = stores.iter().map(|(_, file)| file.leased_keys).sum();
-    // Only the first store of a backup has users.
-    let (_, first_store) = &stores[0];
-    let users = first_store.users.as_ref();
-    let users = users.map_or(0, |access| access.users.len());
-    (leased > 0 || users > 0).then(|| {
+/// Warns about the users in the backup, which a merge does not restore.
+fn skipped_users_warning(file: &BackupFile) -> Option<String> {
+    let users = file.users.as_ref().map_or(0, |access| access.users.len());
+    (users > 0).then(|| {
         format!(
-            "warning: only keys and values were restored, so {leased} leased keys are now \
-             permanent and {users} users were skipped. A full restore requires an empty cluster"
+            "warning: skipped {}, because only a full restore into an empty cluster brings them back",
+            pluralize(users, "user")
         )
     })
 }
 
-/// Plans the writes by comparing the file with the cluster's keys under `key_prefix`. If those keys
-/// span several ranges (shards), the file is compared with each range, and the plans are combined.
+/// Plans the writes by comparing the file with the cluster's keys under `key_prefix`. Unless the
+/// endpoints select a range, the file is compared with each group that owns such keys, and the plans
+/// are combined.
 async fn compare_all(
     endpoints: &Endpoints,
     file: &BackupFile,
     key_prefix: &Arc<[u8]>,
 ) -> Result<Plan, Failure> {
+    let endpoints = &accepting_newest_format(endpoints);
     let path = format!("/v1/backup?prefix={}", percent_encode(key_prefix));
-    match endpoints.open(&path).await {
-        Err(rejection) if rejection.server_error == Some(ErrorKind::AcrossRanges) => {}
-        current => return compare(current?, file, key_prefix, /* owns */ |_| true).await,
+    if endpoints.range().is_some() {
+        let current = endpoints.open(&path).await?;
+        return compare(current, file, key_prefix, /* owns */ |_| true).await;
     }
     let map = fetch_ranges(endpoints).await?.map;
     let mut combined = Plan::default();
@@ -195,6 +205,7 @@ async fn compare_all(
                 *action = earlier;
             }
         }
+        range_plan.leased += combined.leased;
         range_plan.conflicts += combined.conflicts;
         range_plan.examples = combined
             .examples
@@ -207,8 +218,8 @@ async fn compare_all(
     Ok(combined)
 }
 
-/// Compares the file with a streamed backup of the cluster's current keys. If that backup covers
-/// only one range, `owns` says which keys belong to it.
+/// Compares the file with a streamed backup of one group's current keys. `owns` says which keys
+/// belong to that group.
 async fn compare(
     mut current: ResponseStream,
     file: &BackupFile,
@@ -271,6 +282,10 @@ fn plan(
         let found = existing.as_ref().filter(|found| found.key[..] == key[..]);
         plan.actions.push(match found {
             _ if !owns(&key) => KeyAction::Skip,
+            _ if item.lease != 0 || found.is_some_and(|found| found.lease != 0) => {
+                plan.leased += 1;
+                KeyAction::Skip
+            }
             // Revision 0 makes the write conditional on the key still not existing.
             None => KeyAction::Write(0),
             Some(found) if found.value == item.value => KeyAction::Skip,

@@ -4,7 +4,6 @@ use crate::base::output::{Failure, print_stderr};
 use crate::client::backup_file::BackupFile;
 use crate::client::credentials;
 use crate::client::endpoints::Endpoints;
-use raftwerk_wire::problem::ErrorKind;
 
 const NOW_PUBLIC: &str = "warning: these keys required authentication, but this cluster has it \
                           disabled, so anyone will be able to read and change them";
@@ -33,12 +32,12 @@ impl Exposure {
         } else {
             Exposure::Unknown
         };
-        match credentials::is_enabled(&endpoints.in_range(None)).await {
-            Ok(true) => Ok(Exposure::Unchanged),
-            // `NoSuchPath` means that the cluster's version has no authentication at all.
-            Err(failure) if failure.server_error != Some(ErrorKind::NoSuchPath) => Err(failure),
-            _ => Ok(exposure),
-        }
+        let is_protected = credentials::is_enabled(&endpoints.in_range(None)).await?;
+        Ok(if is_protected {
+            Exposure::Unchanged
+        } else {
+            exposure
+        })
     }
 
     /// Checks a restore that does not restore the backup's users. If protected keys would become
