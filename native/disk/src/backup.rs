@@ -15,8 +15,7 @@
 //! In a backup of a cluster with ranges, this is the store of `main`, and its header lists the
 //! ranges. Their stores follow in that order, each in the same form.
 //!
-//! Format 1 has no users or leases. Versions up to feature level 5 read only that format, so a node
-//! writes it for any client that does not accept [`MEDIA_TYPE`].
+//! Format 1, which is only read, has no users or leases.
 //!
 //! Numbers are little-endian. New fields go into the header, where readers skip unknown ones.
 //! [`FORMAT`] is raised only when the records change, and older formats stay readable. Client
@@ -55,8 +54,7 @@ use std::io::{self, Read, Seek};
 /// The current format version.
 pub const FORMAT: u16 = 2;
 
-/// A client sends this in the `Accept` header to request [`FORMAT`]. Older nodes ignore the header,
-/// whereas they would reject an unknown query parameter.
+/// The `Accept` header with which a node of 0.10.0 writes [`FORMAT`] instead of format 1.
 pub const MEDIA_TYPE: &str = "application/vnd.raftwerk.backup.v2";
 
 /// First bytes of every backup.

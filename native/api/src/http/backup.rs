@@ -26,7 +26,10 @@ use std::sync::Arc;
 
 /// `GET /v1/backup?read=&prefix=&uncommitted=`.
 pub async fn backup(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
-    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let mut call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    // The request may be proxied to a node of 0.10.0, which omits leases and users without this.
+    let format = HeaderValue::from_static(MEDIA_TYPE);
+    call.headers.insert(header::ACCEPT, format);
     serve(&groups, &call).await
 }
 
@@ -108,11 +111,11 @@ impl Operation for Download<'_> {
         let groups = cx.groups;
         let prefix = self.prefix.clone();
         // A full backup of a cluster with ranges needs a consistent cut across all groups. That is
-        // not possible for a stale read, or in the old format. Such a backup comes from a single
-        // group, and `sole_group` below rejects it if its keys span several.
+        // not possible for a stale read. Such a backup comes from a single group, and `sole_group`
+        // below rejects it if its keys span several.
         let is_whole_cluster = prefix.is_empty() && !call.names_range() && read_path.is_some();
         let has_ranges = groups.node.settings().ranges.groups().next().is_some();
-        if is_whole_cluster && has_ranges && accepts_leases_and_users(call) {
+        if is_whole_cluster && has_ranges {
             return backup_all_groups(groups, call).await;
         }
         let mut group = match migration_id {
@@ -150,10 +153,7 @@ impl Operation for Download<'_> {
             source = with_uncommitted(source, /* is_main */ group.range.is_none()).await?;
         }
         let omitted = source.unapplied.count();
-        let mut backup = copy(&group, source, prefix).await?;
-        if !accepts_leases_and_users(call) {
-            backup = backup.in_format_1();
-        }
+        let backup = copy(&group, source, prefix).await?;
         let length = backup.length();
         let revision = backup.store().revision();
         let write: Writer = Box::new(move |to| backup.write(UntilDiverged(&group, to)));
@@ -234,11 +234,4 @@ fn respond(call: &HttpCall, file: File) -> Response<Body> {
         .headers_mut()
         .insert(header::CONTENT_LENGTH, length);
     response
-}
-
-/// Whether the client accepts the newest format. Older clients do not, and cannot read it.
-fn accepts_leases_and_users(call: &HttpCall) -> bool {
-    let lists = call.headers.get_all(header::ACCEPT).iter();
-    let mut types = lists.flat_map(|list| list.to_str().unwrap_or_default().split([',', ';']));
-    types.any(|media_type| media_type.trim().eq_ignore_ascii_case(MEDIA_TYPE))
 }

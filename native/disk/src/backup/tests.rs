@@ -141,7 +141,6 @@ fn formats_are_stable() {
     let format_2 = written(2, b"\x02\0\0\0{}\0\0\0\0\0\0\0\0", &[0; 8]);
     assert_eq!(backup(&store, b""), format_2);
     let format_1 = written(1, b"", b"");
-    assert_eq!(bytes_of(&store_backup(&store, b"").in_format_1()), format_1);
     let (_, found) = read(&format_1).unwrap();
     assert_eq!(found, store.range(b"", None, 9).items);
     let newer = read(&written(3, b"", b""));

@@ -13,23 +13,14 @@ const PAGE: usize = 256;
 pub struct Writer<W> {
     output: W,
     hasher: Sha256,
-    format: u16,
 }
 
 impl<W: Write> Writer<W> {
     /// Writes the preamble. Its header must already contain the key count.
     pub fn new(output: W, preamble: &Preamble) -> io::Result<Writer<W>> {
-        Writer::with_format(FORMAT, output, preamble)
-    }
-
-    fn with_format(format: u16, output: W, preamble: &Preamble) -> io::Result<Writer<W>> {
         let hasher = Sha256::new();
-        let mut writer = Writer {
-            output,
-            hasher,
-            format,
-        };
-        writer.write(&preamble.encode(format))?;
+        let mut writer = Writer { output, hasher };
+        writer.write(&preamble.encode())?;
         Ok(writer)
     }
 
@@ -41,9 +32,7 @@ impl<W: Write> Writer<W> {
         }
         self.write(&encode_length(&item.key))?;
         self.write(&encode_length(&item.value))?;
-        if self.format > 1 {
-            self.write(&item.lease.to_le_bytes())?;
-        }
+        self.write(&item.lease.to_le_bytes())?;
         self.write(&item.key)?;
         self.write(&item.value)
     }
@@ -74,15 +63,12 @@ impl Preamble {
         written.expect("writing to a vector cannot fail")
     }
 
-    fn encode(&self, format: u16) -> Vec<u8> {
+    fn encode(&self) -> Vec<u8> {
         let json = serde_json::to_vec(&self.header).expect("the header is serializable");
         let mut bytes = MAGIC.to_vec();
-        bytes.extend(format.to_le_bytes());
+        bytes.extend(FORMAT.to_le_bytes());
         bytes.extend(encode_length(&json));
         bytes.extend(json);
-        if format == 1 {
-            return bytes;
-        }
         bytes.extend(encode_length(&self.users));
         bytes.extend(&self.users);
         bytes.extend((self.leases.len() as u64).to_le_bytes());
@@ -116,8 +102,7 @@ pub struct StoreBackup {
     store: Store,
     prefix: Payload,
     preamble: Preamble,
-    format: u16,
-    /// The total size of the key records in [`FORMAT`].
+    /// The total size of the key records.
     record_bytes: u64,
 }
 
@@ -152,27 +137,14 @@ impl StoreBackup {
             store,
             prefix,
             preamble,
-            format: FORMAT,
             record_bytes,
         }
-    }
-
-    /// Switches to format 1, which omits leases and users.
-    #[must_use]
-    pub fn in_format_1(self) -> StoreBackup {
-        StoreBackup { format: 1, ..self }
     }
 
     /// The size of the encoded backup in bytes.
     #[must_use]
     pub fn length(&self) -> u64 {
-        // Format 1 records have no lease ID, so they are shorter than `record_bytes` assumes.
-        let lease_ids = match self.format {
-            1 => self.preamble.header.keys * size_of::<i64>() as u64,
-            _ => 0,
-        };
-        (self.preamble.encode(self.format).len() + TRAILER_BYTES) as u64 + self.record_bytes
-            - lease_ids
+        (self.preamble.encode().len() + TRAILER_BYTES) as u64 + self.record_bytes
     }
 
     /// The header, users and leases.
@@ -194,7 +166,7 @@ impl StoreBackup {
 
     /// Writes the backup.
     pub fn write(&self, output: impl Write) -> io::Result<()> {
-        let mut writer = Writer::with_format(self.format, output, &self.preamble)?;
+        let mut writer = Writer::new(output, &self.preamble)?;
         self.items().try_for_each(|item| writer.push(&item))?;
         writer.finish().map(drop)
     }

@@ -184,28 +184,28 @@ async fn restored_lease_expires_and_revisions_can_continue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn backup_format_is_negotiated_by_accept_header() {
-    use raftwerk_disk::backup::{MEDIA_TYPE, Reader};
+async fn plain_download_has_users_leases_and_ranges() {
     let cluster = Cluster::start(1, &[]);
-    put_ready_key_once_writable(&cluster.url(1));
-    post(&cluster, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
-    let accept = |types: &str| vec![("accept", types.to_string())];
-    // Only a client that names the media type gets format 2, which includes leases.
-    for (headers, format, leases) in [
-        (Vec::new(), 1, 0),
-        (accept("*/*"), 1, 0),
-        (accept(&format!("*/*;q=0.1, {MEDIA_TYPE}")), 2, 1),
-    ] {
-        let response = cluster.client(1).with_headers(&headers).get("/v1/backup");
-        let body = response.await.body;
-        let mut backup = Reader::open(&body[..]).unwrap();
-        assert_eq!(
-            (backup.format, backup.preamble.leases.len()),
-            (format, leases)
-        );
-        assert_eq!(*backup.next_key().unwrap().unwrap().key, *b"ready");
-        assert!(backup.next_key().unwrap().is_none());
-    }
+    let run_all = |lines: &[&str]| {
+        for line in lines {
+            cluster.run(1, line).unwrap();
+        }
+    };
+    run_all(&[
+        "lease grant 3600 --id 7",
+        "put lock held --lease 7",
+        "access add-user ada",
+    ]);
+    let download = async || {
+        let response = cluster.client(1).get("/v1/backup").await;
+        assert_eq!(response.status, 200, "{response:?}");
+        let preamble = Reader::open(&response.body[..]).unwrap().preamble;
+        assert!(preamble.has_lease(7) && !preamble.users.is_empty());
+        preamble.header
+    };
+    assert_eq!(download().await.total_keys(), 1);
+    run_all(&["range add high m..", "put n 1"]);
+    assert_eq!(download().await.total_keys(), 2);
 }
 
 #[test]
