@@ -206,8 +206,12 @@ GUIDES = [
         # The page deletes its keys at revision 42.
         FIVE_NODES
         + """for _ in {2..41}; do raftwerk put app/mode on; done
+        raftwerk backup monday.backup
         raftwerk del app/ --prefix""",
-        before={"recover n3": "test $(raftwerk get app/mode) = on\n" + STOP_WITH_N3_AHEAD},
+        before={
+            "--from monday": "test $(raftwerk get app/mode) = on; raftwerk del app/mode",
+            "recover n3": "test $(raftwerk get app/mode) = on\n" + STOP_WITH_N3_AHEAD,
+        },
         replace={
             "recover n3": "recover n3 --yes",
             # The page describes this step in prose.

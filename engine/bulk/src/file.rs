@@ -9,7 +9,7 @@ use crate::destination::terminated;
 use crate::escape::escape_for_file;
 use crate::transport::Meter;
 use crate::{
-    Bytes, Error, Phase, Plan, Stored, Transport, check_size, common_prefix, is_binary,
+    Bytes, Error, Found, Phase, Plan, Stored, Transport, check_size, common_prefix, is_binary,
     parent_folder, read,
 };
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -94,6 +94,18 @@ pub async fn export_at(
     revision: u64,
 ) -> Result<Export, Error> {
     let found = read::scan_at(transport, prefix, revision).await?;
+    write(transport, prefix, found.keys).await
+}
+
+/// Exports keys with a prefix that the caller has read, for example from a backup. It sends no request.
+///
+/// # Errors
+/// A key lacks the prefix, or the file would be too large to import.
+pub async fn export_found(
+    transport: &impl Transport,
+    prefix: &[u8],
+    found: Found,
+) -> Result<Export, Error> {
     write(transport, prefix, found.keys).await
 }
 

@@ -37,9 +37,11 @@ pub use destination::{Ambiguity, Destination};
 pub use diff::{Diff, Hunk, unchanged};
 pub use error::{Access, Error};
 pub use escape::{escape_key, escape_line, is_binary, unescape_key};
-pub use file::{Document, Export, Format, export, export_at, export_old_values, parse};
+pub use file::{
+    Document, Export, Format, export, export_at, export_found, export_old_values, parse,
+};
 pub use plan::{Change, Kind, Operation, Plan, Selection, plan};
-pub use read::Stored;
+pub use read::{Found, Stored};
 pub use requests::conditional_put;
 pub use transport::{Phase, Progress, Request, Response, Transport};
 pub use verify::{Drift, verify};

@@ -34,11 +34,15 @@ pub struct Stored {
 /// Keys that were read, within the size limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
-    pub keys: BTreeMap<Bytes, Stored>,
+    pub(crate) keys: BTreeMap<Bytes, Stored>,
     bytes: usize,
 }
 
 impl Found {
+    /// Adds a key.
+    ///
+    /// # Errors
+    /// The keys exceed the limits of one export.
     pub fn insert(&mut self, key: Bytes, stored: Stored) -> Result<(), Error> {
         let bytes = key.len() + stored.value.len();
         if self.keys.insert(key, stored).is_none() {
@@ -48,14 +52,14 @@ impl Found {
     }
 
     /// Whether a key has this value and no lease, or is absent for `None`.
-    pub fn holds(&self, key: &Bytes, value: Option<&Bytes>) -> bool {
+    pub(crate) fn holds(&self, key: &Bytes, value: Option<&Bytes>) -> bool {
         match self.keys.get(key) {
             Some(stored) => !stored.is_leased && Some(&stored.value) == value,
             None => value.is_none(),
         }
     }
 
-    pub fn insert_item(&mut self, item: &Item) -> Result<(), Error> {
+    pub(crate) fn insert_item(&mut self, item: &Item) -> Result<(), Error> {
         let stored = Stored {
             value: decode_bytes(&item.value, item.value_base64.as_deref())?,
             revision: item.mod_revision,

@@ -243,9 +243,44 @@ fn export_replaces_its_output_only_on_success() {
     save(&cluster, "earlier");
     run(&cluster, 1, "export --range missing --output f");
     assert_eq!(contents(), "earlier");
+    assert!(run(&cluster, 1, "export typo/ --output f").contains("f was not replaced"));
+    assert_eq!(contents(), "earlier");
+    // A job may export an empty prefix repeatedly.
+    run(&cluster, 0, "export --output empty");
+    run(&cluster, 0, "export --output empty");
+    run(&cluster, 0, "put a 1");
     let note = run(&cluster, 0, "export --output f");
     assert_eq!(contents() + &note, run(&cluster, 0, "export"));
     assert!(run(&cluster, 1, "import \x1b[2J").contains(r"cannot read \x1b[2J"));
+}
+
+#[test]
+fn export_from_a_backup_equals_the_export_of_that_time() {
+    let mut cluster = Cluster::start(1, &[]);
+    for line in [
+        "range add high a/m..a/t",
+        "lease grant 600 --id 7",
+        "put a/b 1",
+        "put a/lock me --lease 7",
+        "put a/n 2",
+        "put a/x outside --range high",
+        "put b 3",
+        "backup saved",
+    ] {
+        run(&cluster, 0, line);
+    }
+    let lines = ["export a/", "export --range high", "export --range main"];
+    let exports = lines.map(|line| run(&cluster, 0, line));
+    assert!(exports[0].ends_with("exported 2 keys; skipped 1 key with a lease\n"));
+    run(&cluster, 0, "backup part --prefix a/b");
+    cluster.kill(1);
+    for (line, export) in lines.iter().zip(exports) {
+        assert_eq!(run(&cluster, 0, &format!("{line} --from saved")), export);
+    }
+    assert!(
+        run(&cluster, 0, "export a/ --from part").contains(r#"only keys with the prefix "a/b""#)
+    );
+    assert!(run(&cluster, 1, "export --from saved --range low").contains("has no range low"));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! `export` and `import`: keys as a text file. The logic is in `raftwerk_bulk`.
 
+mod backup;
 mod connection;
 mod preview;
 mod save;
@@ -26,8 +27,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 pub const EXPORT_HELP: &str = "\
-Example:
+Examples:
   raftwerk export config/staging/ --output staging.json
+  raftwerk export config/prod/ --from monday.backup --output old.json
 
 Each range is read at one revision. Keys with a lease are skipped, and counted on standard error.
 The limit is 64 MiB or 500,000 keys. See docs/use/files.md.";
@@ -48,12 +50,15 @@ The limit is 64 MiB or 500,000 keys. See docs/use/files.md.";
 pub struct ExportFlags {
     /// Key prefix [default: all keys].
     prefix: Option<OsString>,
-    /// Write to this file instead of standard output. It is replaced only if the export succeeds.
+    /// Write to this file instead of standard output. It is replaced only if the export succeeds and has keys.
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Export the keys as they were at this revision. Each range has its own, so select one with --range if the prefix spans several.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     revision: Option<u64>,
+    /// Read this backup or etcd snapshot instead of the cluster. `-` is standard input.
+    #[arg(long, value_name = "FILE", conflicts_with = "revision")]
+    from: Option<PathBuf>,
     #[command(flatten)]
     client_flags: ClientFlags,
 }
@@ -90,24 +95,21 @@ pub fn export(flags: &ExportFlags) -> ExitCode {
     let result = execute(&flags.client_flags, async |endpoints| {
         let connection = Connection::new(endpoints);
         let prefix = flags.prefix.as_deref().unwrap_or_default();
-        let mut export = match flags.revision {
-            None => {
+        let mut export = match (&flags.from, flags.revision) {
+            (Some(file), _) => {
+                let range = flags.client_flags.range.as_deref();
+                backup::export(&connection, file, prefix.as_bytes(), range).await?
+            }
+            (None, None) => {
                 let export = raftwerk_bulk::export(&connection, prefix.as_bytes()).await;
                 export.map_err(|err| connection.failure(&err))?
             }
-            Some(revision) => {
+            (None, Some(revision)) => {
                 let export =
                     raftwerk_bulk::export_at(&connection, prefix.as_bytes(), revision).await;
                 export.map_err(|err| explain_revision(connection.failure(&err), revision))?
             }
         };
-        if let Some(path) = flags
-            .output
-            .as_deref()
-            .filter(|path| *path != Path::new("-"))
-        {
-            save::replace(path, &std::mem::take(&mut export.text))?;
-        }
         let mut notes = vec![format!(
             "exported {}{}",
             keys(export.keys),
@@ -120,6 +122,22 @@ pub fn export(flags: &ExportFlags) -> ExitCode {
                     "the argument is a key prefix; to write a file, use --output FILE".into(),
                 );
             }
+        }
+        if let Some(path) = flags
+            .output
+            .as_deref()
+            .filter(|path| *path != Path::new("-"))
+        {
+            if export.keys == 0 && save::would_change(path, &export.text) {
+                notes[0] = format!(
+                    "found no keys to export{}, so {} was not replaced. Check the prefix and the \
+                     source, or remove the file first",
+                    skipped(export.leased),
+                    display(path)
+                );
+                return Err(Failure::new("no_keys", notes.join("\n")));
+            }
+            save::replace(path, &std::mem::take(&mut export.text))?;
         }
         Ok(Output {
             json: Value::Null,
@@ -137,7 +155,7 @@ fn explain_revision(mut failure: Failure, revision: u64) -> Failure {
     match failure.server_error {
         Some(ErrorKind::Compacted) => {
             failure.detail = format!(
-                "revision {revision} is compacted, so nothing was exported. Only a backup can still have its keys"
+                "revision {revision} is compacted, so nothing was exported. Only a backup can still have its keys: use --from FILE instead of --revision"
             );
         }
         Some(ErrorKind::AcrossRanges) => {
@@ -245,7 +263,10 @@ async fn prepare(connection: &Connection<'_>, flags: &ImportFlags) -> Result<Ope
     let file = read(&flags.file)
         .map_err(|err| Failure::new("input", format!("cannot read {name}: {err}")))?;
     if raftwerk_disk::backup::BackupError::check_magic(&file).is_ok() {
-        let detail = format!("{name} is a backup, not an export: use `raftwerk restore`");
+        let detail = format!(
+            "{name} is a backup, not an export: use `raftwerk restore`, or extract a prefix with \
+             `raftwerk export PREFIX --from FILE`"
+        );
         return Err(Failure::new("bad_file", detail));
     }
     let document = raftwerk_bulk::parse(connection, &file).await;

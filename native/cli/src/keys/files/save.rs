@@ -12,6 +12,16 @@ pub fn replace(path: &Path, text: &str) -> Result<(), Failure> {
     write_and_rename(path, text).map_err(|err| failure(path, &err))
 }
 
+/// Whether [`replace`] would discard the contents of a file.
+pub fn would_change(path: &Path, text: &str) -> bool {
+    let existing = fs::metadata(path).ok().filter(fs::Metadata::is_file);
+    existing.is_some_and(|file| match file.len() {
+        0 => false,
+        bytes if bytes != text.len() as u64 => true,
+        _ => !fs::read(path).is_ok_and(|contents| contents == text.as_bytes()),
+    })
+}
+
 /// Creates a file that must not exist.
 pub fn create(path: &Path, text: &str) -> Result<(), Failure> {
     let result = write_new(path, text).and_then(|()| sync_directory(path));
