@@ -22,7 +22,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -30,6 +30,9 @@ use tracing::{info, warn};
 
 /// The maximum delay after a failure, in seconds.
 const MAX_RETRY_SECONDS: u64 = 60;
+
+/// How often a waiting node checks the wall clock.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Another node's partial file is abandoned after this long without a write.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3_600);
@@ -188,8 +191,10 @@ impl Backups {
         self.uses_dir_until_restore
             .store(would_hide_lost_backup, Relaxed);
         let path = dir.join(format!(
-            "{}-node{}-{time}-r{revision}.backup",
-            self.cluster, self.node
+            "{}-node{}-{}-r{revision}.backup",
+            self.cluster,
+            self.node,
+            self.time_in_name(time)
         ));
         // Also prune before writing, because the disk may be full of surplus backups, for example
         // after --backup-keep was lowered.
@@ -203,6 +208,22 @@ impl Backups {
         self.newest_backup_time.store(time, Relaxed);
         self.prune(revision);
         Ok(Some(path))
+    }
+
+    /// The time to put in a new file's name. If the clock is behind, the current `time` would mark
+    /// the file as older than the data directory, and it would never be removed.
+    fn time_in_name(&self, time: u64) -> u64 {
+        match unix_seconds(self.data_dir_created) {
+            created if time < created => created + 1,
+            _ => time,
+        }
+    }
+
+    /// The time of the last backup. A file from the future does not count, because a clock that is
+    /// behind would postpone the next backup at every restart.
+    fn last_backup_time(&self, now: u64) -> Option<u64> {
+        let times = self.saved().map(|file| file.time);
+        times.filter(|time| *time <= now).max()
     }
 
     fn prune(&self, revision: u64) {
@@ -260,10 +281,9 @@ impl Backups {
 
     /// Whether a file is older than the data directory.
     fn is_older_than_data_dir(&self, file: &BackupFile) -> bool {
-        let created = self.data_dir_created.duration_since(SystemTime::UNIX_EPOCH);
         // Prefer the time in the file's name, which survives copying. It is in whole seconds, so
         // the modification time breaks a tie.
-        match file.time.cmp(&created.unwrap_or_default().as_secs()) {
+        match file.time.cmp(&unix_seconds(self.data_dir_created)) {
             Ordering::Equal => modified(&file.path) < Some(self.data_dir_created),
             order => order.is_lt(),
         }
@@ -300,16 +320,16 @@ pub async fn run_schedule(groups: &GroupRouter) {
     };
     let interval = backups.schedule.interval;
     let scanner = Arc::clone(backups);
-    let newest_backup = spawn_blocking(move || scanner.saved().max())
+    let newest_backup = spawn_blocking(move || scanner.last_backup_time(now()))
         .await
         .unwrap_or_default();
     let mut wait_seconds = 0;
     if let Some(newest) = newest_backup {
-        backups.newest_backup_time.store(newest.time, Relaxed);
-        wait_seconds = interval.saturating_sub(now().saturating_sub(newest.time));
+        backups.newest_backup_time.store(newest, Relaxed);
+        wait_seconds = interval.saturating_sub(now().saturating_sub(newest));
     }
     loop {
-        sleep(Duration::from_secs(wait_seconds)).await;
+        wait(Duration::from_secs(wait_seconds)).await;
         let mut leader = main.leader.clone();
         drop(leader.wait_for(|known| known.leader.is_some()).await);
         let started_at = now();
@@ -336,6 +356,26 @@ pub async fn run_schedule(groups: &GroupRouter) {
             }
         };
     }
+}
+
+/// Waits until `duration` has passed on either clock. The monotonic clock stops while the machine
+/// sleeps, and the wall clock may be set back.
+async fn wait(duration: Duration) {
+    let monotonic = Instant::now();
+    let wall = SystemTime::now();
+    while let Some(pause) = next_pause(
+        duration,
+        monotonic.elapsed(),
+        wall.elapsed().unwrap_or_default(),
+    ) {
+        sleep(pause).await;
+    }
+}
+
+/// How long to sleep before the clocks are read again, or `None` if `duration` is over.
+fn next_pause(duration: Duration, monotonic: Duration, wall: Duration) -> Option<Duration> {
+    let remaining = duration.saturating_sub(monotonic.max(wall));
+    (!remaining.is_zero()).then(|| remaining.min(CLOCK_CHECK_INTERVAL))
 }
 
 /// Why a scheduled backup failed.
@@ -407,13 +447,18 @@ fn modified(path: &Path) -> Option<SystemTime> {
 }
 
 fn now() -> u64 {
-    let since = SystemTime::UNIX_EPOCH.elapsed();
+    unix_seconds(SystemTime::now())
+}
+
+fn unix_seconds(time: SystemTime) -> u64 {
+    let since = time.duration_since(SystemTime::UNIX_EPOCH);
     since.unwrap_or_default().as_secs()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_disk::backup::Preamble;
     use raftwerk_kv::{Command, ImportStep, Keys, MigrationStep, Request};
 
     #[test]
@@ -445,6 +490,47 @@ mod tests {
         // r2 exceeds `keep`, and r4 is an abandoned partial file. r3 is the newest backup. r99
         // stays because it is ahead of the store, and so may be needed for a restore.
         assert_eq!(files.map(|file| file.exists()), [false, true, false, true]);
+    }
+
+    #[test]
+    fn backup_is_due_by_whichever_clock_is_further() {
+        let pause = |monotonic, wall| {
+            let [day, monotonic, wall] = [86_400, monotonic, wall].map(Duration::from_secs);
+            next_pause(day, monotonic, wall).map(|pause| pause.as_secs())
+        };
+        assert!(pause(0, 0).is_some_and(|seconds| seconds < 60));
+        assert_eq!(pause(86_395, 86_395), Some(5));
+        assert_eq!(pause(100, 3 * 86_400), None, "the machine has slept");
+        assert_eq!(pause(86_400, 0), None, "the clock was set back");
+    }
+
+    #[test]
+    fn backups_rotate_while_the_clock_is_behind() {
+        let dir = tempfile::tempdir().unwrap();
+        // The clock is even behind the lost cluster's file, which has the same cluster and node ID.
+        let lost = dir.path().join("c-node1-500-r2.backup");
+        std::fs::write(&lost, "").unwrap();
+        let schedule = BackupSchedule {
+            dir: dir.path().into(),
+            interval: 1,
+            keep: 2,
+        };
+        let backups = Backups::new(schedule, "c", NodeId(1), dir.path());
+        let written = [3, 4, 5, 6].map(|revision| {
+            let empty: WriteBackup = Box::new(|file| {
+                file.write_all(&Preamble::default().with_keys(&[]))?;
+                file.flush()
+            });
+            let time = 100 + revision;
+            let saved = backups.save(empty, time, revision, /* is_restored */ true);
+            saved.unwrap().unwrap()
+        });
+        assert_eq!(
+            written.map(|file| file.exists()),
+            [false, false, true, true]
+        );
+        assert!(lost.exists());
+        assert_eq!(backups.last_backup_time(/* now */ 107), None);
     }
 
     #[test]
