@@ -9,6 +9,8 @@ import os
 import ssl
 import subprocess
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -40,6 +42,20 @@ def wait_until(description: str, condition) -> None:
             last_error = error
         time.sleep(0.2)
     raise AssertionError(f"timed out waiting until {description} (last error: {last_error})")
+
+
+@contextmanager
+def external_volumes(*names: str) -> Iterator[None]:
+    """Provides empty volumes that Compose neither creates nor removes."""
+    volumes = [f"{NAME}_{name}" for name in names]
+    remove = ["docker", "volume", "rm", "--force", *volumes]
+    subprocess.run(remove, check=True)
+    for volume in volumes:
+        subprocess.run(["docker", "volume", "create", volume], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(remove, check=True)
 
 
 class Project:

@@ -18,7 +18,7 @@ import time
 from pathlib import Path
 
 from load import Load
-from project import NAME, ROOT, Project, Rejected, wait_until
+from project import NAME, ROOT, Project, Rejected, external_volumes, wait_until
 
 # Longer than the RAFTWERK_AUTOPILOT_DEAD_MS of compose.yaml, so that stopped nodes count as dead.
 DEAD_SECONDS = 14
@@ -256,7 +256,8 @@ def random_command(rng: random.Random, size: int) -> str:
 def test_secure(options: argparse.Namespace) -> None:
     """The secure variant requires a login, survives scaling, and restores a scheduled backup."""
     variables = {"ROOT_PASSWORD": "secret", "BACKUP_INTERVAL": "2s"}
-    with Project("deploy/compose/secure", options.image, **variables) as project:
+    project = Project("deploy/compose/secure", options.image, **variables)
+    with external_volumes("tls", "backups"), project:
         rejected = project.try_compose("up --detach", ROOT_PASSWORD="")
         assert b"ROOT_PASSWORD" in rejected.stderr, rejected
         assert not project.compose("ps --all --quiet"), "nodes started without a password"
@@ -275,11 +276,16 @@ def test_secure(options: argparse.Namespace) -> None:
         check = "run --rm -T node1 inspect --check -"
         assert project.try_compose(check, backup[:-1]).returncode != 0, "a truncated backup passed"
         project.compose(check, backup)
-        project.compose("down")
-        volumes = [f"{NAME}_node{node}" for node in range(1, 6)]
-        subprocess.run(["docker", "volume", "rm", "--force", *volumes], check=True)
+        old_ca = project.tls
+        project.compose("down --volumes")
         start_secure(project)
-        project.compose("exec -T --env RAFTWERK_USER=root:secret node1 /raftwerk restore -", backup)
+        # The CA and the backups have outlived the data.
+        project.tls = old_ca
+        with tempfile.TemporaryDirectory() as directory:
+            project.compose(f"cp node1:/backups/. {directory}")
+            assert backup in map(Path.read_bytes, Path(directory).glob("*.backup"))
+        restore = "exec -T --env RAFTWERK_USER node1 /raftwerk restore -"
+        project.compose(restore, backup, RAFTWERK_USER="root:secret")
         assert project.request(1, "GET", "/v1/kv/city") == b"Basel"
 
 

@@ -24,7 +24,7 @@ def guides(image: str) -> list[Guide]:
         clean() {{
           NODES=5 docker compose down --volumes --timeout 0
           docker rm --force {NAME}
-          docker volume rm --force {NAME}
+          docker volume rm --force {NAME} {NAME}_tls {NAME}_backups
         }}
         trap clean EXIT"""
     has_city = "test $(docker compose exec -T -e RAFTWERK_USER node1 /raftwerk get city) = Basel"
@@ -40,7 +40,7 @@ def guides(image: str) -> list[Guide]:
             "--name raftwerk ": f"--name {NAME} ",
             "raftwerk:/data raftwerk": f"{NAME}:/data {image}",
             "--interactive raftwerk": f"--interactive {image}",
-            "raftwerk-secure_node": f"{NAME}_node",
+            "raftwerk-secure_": f"{NAME}_",
         },
         check=has_city,
     )

@@ -1,6 +1,8 @@
 # The default cluster with TLS, authentication and hourly backups. See docs/operate/containers.md.
 #
-#     echo "ROOT_PASSWORD=$(openssl rand -hex 16)" >> .env
+#     (umask 077 && echo "ROOT_PASSWORD=$(openssl rand -hex 16)" >> .env)
+#     docker volume create raftwerk-secure_tls
+#     docker volume create raftwerk-secure_backups
 #     docker compose up --detach
 name: raftwerk-secure
 
@@ -89,5 +91,6 @@ volumes:
   node3:
   node4:
   node5:
-  tls:
-  backups:
+  # External, so that `down --volumes` deletes neither the CA nor the backups.
+  tls: { external: true, name: "${COMPOSE_PROJECT_NAME}_tls" }
+  backups: { external: true, name: "${COMPOSE_PROJECT_NAME}_backups" }
