@@ -21,12 +21,13 @@ async fn released_export_imports_and_is_reproduced() {
     assert_eq!(exported.trim(), fs::read_to_string(file).unwrap().trim());
 }
 
-/// Whether `read` has every field of `stored`, with the same value.
+/// Whether `read` has every field of `stored`, with the same value. An event's sentence, `says`, is
+/// worded anew from its other fields.
 fn contains(read: &Value, stored: &Value) -> bool {
     match (read, stored) {
         (Value::Object(_), Value::Object(fields)) => fields
             .iter()
-            .all(|(name, value)| contains(&read[name], value)),
+            .all(|(name, value)| name == "says" || contains(&read[name], value)),
         (Value::Array(read), Value::Array(stored)) => {
             read.len() == stored.len() && read.iter().zip(stored).all(|(a, b)| contains(a, b))
         }
