@@ -1,8 +1,16 @@
-//! Text encodings: of the files that users save, and of keys in URLs.
+//! Text encodings: of the files that users save, of keys in URLs, and of text on a terminal.
 
 use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use std::borrow::Cow;
+
+/// Whether a character can command a terminal, or reorder the text around it.
+#[must_use]
+pub fn is_terminal_control(ch: char) -> bool {
+    ch.is_control()
+        || matches!(ch, '\u{61c}' | '\u{200e}' | '\u{200f}')
+        || matches!(ch, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
 
 /// A file is neither UTF-8 nor UTF-16.
 #[derive(Debug, PartialEq, Eq)]

@@ -165,7 +165,7 @@ enum CliCommand {
     #[command(after_help = examples(&["inspect n1 --entries 17..20", "inspect monday.backup --check"]))]
     Inspect(inspect::InspectFlags),
     /// Save a consistent backup of a running cluster's keys, leases and users.
-    #[command(after_help = examples(&["backup monday.backup", "backup - --prefix config/"]))]
+    #[command(after_help = examples(&["backup monday.backup", "backup - --prefix config/ > config.backup"]))]
     Backup(backup::BackupFlags),
     /// Save the last ten minutes of cluster events for replay in the web UI.
     Record(record::RecordFlags),

@@ -3,6 +3,7 @@
 use crate::base::output::Failure;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use raftwerk_wire::encoding::is_terminal_control;
 use std::ffi::OsStr;
 use std::fmt::Write;
 use std::os::unix::ffi::OsStrExt;
@@ -55,13 +56,6 @@ pub fn escape_bytes(bytes: &[u8]) -> String {
         }
     }
     text
-}
-
-/// Whether a character can command a terminal, or reorder the text around it.
-fn is_terminal_control(ch: char) -> bool {
-    ch.is_control()
-        || matches!(ch, '\u{61c}' | '\u{200e}' | '\u{200f}')
-        || matches!(ch, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Escapes invalid UTF-8, and all control and direction characters except line feeds and tabs. It

@@ -252,7 +252,7 @@ pub fn write(bytes: &[u8]) -> io::Result<()> {
 
 /// Prints a line to standard output. A closed stdout must not stop the supervisor.
 pub fn print_line(text: &str) {
-    let _ = writeln!(std::io::stdout(), "{text}");
+    let _ = write(format!("{text}\n").as_bytes());
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::metrics::pluralize;
 use serde_json::json;
 use std::ffi::OsString;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 /// Flags of `raftwerk backup`.
@@ -62,6 +62,11 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
         if flags.client_flags.json || flags.force {
             let message = "--json and --force cannot be used when writing the backup to standard \
                        output; omit them or specify a file";
+            return Err(Failure::new("usage", message));
+        }
+        if std::io::stdout().is_terminal() {
+            let message = "a backup is binary, so it is not written to a terminal; redirect \
+                           standard output, or specify a file";
             return Err(Failure::new("usage", message));
         }
         let mut response = endpoints.open(&path).await?;

@@ -2,6 +2,7 @@
 
 use super::LogFormat;
 use crate::limits::LOG_LINE_CHARS;
+use raftwerk_wire::encoding::is_terminal_control;
 use serde::Serialize;
 use std::fmt::{Debug, Write};
 use tracing::field::{Field, Visit};
@@ -119,8 +120,7 @@ impl Line {
 fn escaped(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for ch in text.chars() {
-        // U+2028 to U+202E are the line and paragraph separators, and text direction controls.
-        if ch.is_control() || matches!(ch, '\u{2028}'..='\u{202e}') {
+        if is_terminal_control(ch) {
             safe.extend(ch.escape_default());
         } else {
             safe.push(ch);

@@ -35,6 +35,8 @@ fn stored_text_cannot_control_a_terminal() {
         let is_escaped = shown.contains(r"\u202e") && !shown.contains(['\u{1b}', '\u{9b}']);
         assert!(is_escaped, "{line}: {shown:?}");
     }
+    let backup = on_terminal(&cluster, "raftwerk backup -").output().unwrap();
+    assert!(!backup.status.success() && !backup.stdout.contains(&0x1b));
 }
 
 #[test]
