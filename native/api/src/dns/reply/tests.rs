@@ -230,9 +230,14 @@ async fn search_limit_is_reported_as_truncation() {
     // There are too many records to parse, but few enough keys to scan. The label `any` is a
     // wildcard, and only the keys that match it are parsed.
     records.put_instances("shop.test", 1_000..5_000);
+    let directory = Directory::new(records.store.clone(), Vec::new(), /* rotation */ 0);
+    let all = Query::query(Name::from_ascii("shop.test.").unwrap(), RecordType::A);
+    let responder = records.responder();
+    let lookup = responder.look_up(directory, &all, u16::MAX).await.unwrap();
+    assert_eq!((lookup.answers.len(), lookup.is_truncated), (4_096, true));
     assert!(matches!(
         tcp(&records, "shop.test.").await,
-        (NoError, 4_000.., true)
+        (NoError, 1_001.., true)
     ));
     assert_eq!(
         tcp(&records, "canary.any.shop.test.").await,
