@@ -20,6 +20,7 @@ mod sharing;
 mod siblings;
 mod streams;
 mod survivor;
+mod watch;
 
 use crate::common::{Cluster, wait_until};
 use raftwerk_wire::ids::NodeId;

@@ -4,13 +4,15 @@
 //! An event ID lists the revision reached in each group. A group missing from a resumed ID is newer
 //! than that ID, so it is watched from its start. When a replica moves or its node stops, that
 //! group's watch continues on another replica.
+//!
+//! The groups' progress only advances that ID. The stream sends one progress event per interval.
 
 use super::source::{Source, Start};
 use super::stream::end;
 use super::{follows, range_is_gone};
 use crate::http::call::HttpCall;
 use crate::http::response::HttpResult;
-use crate::limits::{REQUEST_TIMEOUT, RETRY_DELAY};
+use crate::limits::{REQUEST_TIMEOUT, RETRY_DELAY, WATCH_PROGRESS};
 use crate::service::groups::{GroupRouter, across_ranges, old_map};
 use axum::body::{Body, Bytes};
 use axum::http::header;
@@ -19,14 +21,15 @@ use futures_util::future::{BoxFuture, FutureExt, try_join_all};
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
 use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::settings::Settings;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
-use tokio::time::{Instant, sleep};
+use std::sync::{Arc, Weak};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// The last revision that the client has received from each group, by group name.
 type Positions = BTreeMap<String, u64>;
@@ -55,6 +58,12 @@ struct Merged {
     has_ended: bool,
     /// The revision up to which each group's events have been sent. This forms the event ID.
     positions: Positions,
+    /// The group that last reported progress, if it did so after the last event.
+    unsent_progress: Option<String>,
+    /// When the last event began.
+    sent_at: Instant,
+    /// The last settings by which the watched groups own all keys.
+    checked_settings: Weak<Settings>,
 }
 
 /// Opens the watches of these groups.
@@ -127,13 +136,15 @@ pub async fn open(
         sending: None,
         has_ended: false,
         positions: Positions::new(),
+        unsent_progress: None,
+        sent_at: Instant::now(),
+        checked_settings: Weak::new(),
     };
-    let mut first = Bytes::new();
-    // Each group starts with a progress event, whose ID lists the groups seen so far. Only the last
-    // one is sent, because its ID has the starting revisions of all groups.
+    // Each group starts with a progress event. One event reports the starting revisions of all.
     for (start, watch) in first_events.into_iter().flatten() {
-        first = merged.begin_event(start, watch);
+        merged.record_progress(start.revision, watch);
     }
+    let first = merged.progress();
     let rest = stream::try_unfold(merged, |mut merged| async {
         io::Result::Ok(merged.next().await?.map(|chunk| (chunk, merged)))
     });
@@ -181,21 +192,31 @@ impl Merged {
             let next_event = tokio::select! {
                 biased;
                 () = self.groups.main.closed() => Some(Err(ApiError::stopping())),
+                // If all groups are silent, so is the stream, and its client tries another node.
+                () = sleep_until(self.sent_at + WATCH_PROGRESS), if self.unsent_progress.is_some() => {
+                    return Ok(Some(self.progress()));
+                }
                 next_event = self.waiting.next() => next_event,
             };
-            let settings = self.groups.node.settings();
-            let owners = settings.ranges.owners(&self.keys);
-            let watches_all_owners = owners.iter().all(|name| self.positions.contains_key(*name));
             let final_event = match next_event {
                 Some(Err(err)) => end(&err),
                 // Some keys have moved to a group that is not watched. End the stream with an error
                 // about the outdated range map, so that the client can resume with that group.
-                _ if !watches_all_owners => end(&old_map()),
-                Some(Ok(Some((start, watch)))) => return Ok(Some(self.begin_event(start, watch))),
+                _ if !self.watches_all_owners() => end(&old_map()),
+                Some(Ok(Some((start, watch)))) if start.has_changes => {
+                    return Ok(Some(self.begin_event(start.revision, watch)));
+                }
+                Some(Ok(Some((start, watch)))) => {
+                    self.record_progress(start.revision, watch);
+                    continue;
+                }
                 // With `follow=false`, one group has sent all of its events.
                 Some(Ok(None)) => continue,
-                // All groups have finished, so send the final event ID.
-                None => self.progress(/* range */ None, /* revision */ 0),
+                // All groups have finished, so send the final event ID, which names no range.
+                None => {
+                    self.unsent_progress = None;
+                    self.progress()
+                }
             };
             self.has_ended = true;
             return Ok(Some(final_event));
@@ -203,26 +224,44 @@ impl Merged {
         Ok(None)
     }
 
-    /// Starts an event: returns its text up to the first change, or a complete progress event.
-    fn begin_event(&mut self, start: Start, watch: GroupWatch) -> Bytes {
-        let name = watch.name.clone();
-        let revision = start.revision;
-        self.positions.insert(name.clone(), revision);
-        if !start.has_changes {
-            self.waiting.push(watch.next().boxed());
-            return self.progress(Some(name), revision);
+    fn watches_all_owners(&mut self) -> bool {
+        let settings = self.groups.node.settings();
+        if Arc::as_ptr(&settings) != self.checked_settings.as_ptr() {
+            let owners = settings.ranges.owners(&self.keys);
+            if !owners.iter().all(|name| self.positions.contains_key(*name)) {
+                return false;
+            }
+            self.checked_settings = Arc::downgrade(&settings);
         }
+        true
+    }
+
+    /// Records that a group has reached `revision` without changes.
+    fn record_progress(&mut self, revision: u64, watch: GroupWatch) {
+        self.positions.insert(watch.name.clone(), revision);
+        self.unsent_progress = Some(watch.name.clone());
+        self.waiting.push(watch.next().boxed());
+    }
+
+    /// Starts an event with changes: returns its text up to the first change.
+    fn begin_event(&mut self, revision: u64, watch: GroupWatch) -> Bytes {
+        let name = watch.name.clone();
+        self.positions.insert(name.clone(), revision);
         self.sending = Some(watch);
+        self.unsent_progress = None;
+        self.sent_at = Instant::now();
         let id = self.id();
         let position = format!("\"range\":{},\"covered\":{}", json!(name), json!(id));
         format!("id: {id}\ndata: {{\"revision\":{revision},{position},\"changes\":[").into()
     }
 
-    /// A progress event, which reports that `range` has reached `revision` without changes.
-    fn progress(&self, range: Option<String>, revision: u64) -> Bytes {
+    /// A progress event with the positions of all groups. It names the one that reported last.
+    fn progress(&mut self) -> Bytes {
+        let range = self.unsent_progress.take();
+        self.sent_at = Instant::now();
         let id = self.id();
         let update = WatchUpdate {
-            revision,
+            revision: range.as_ref().map_or(0, |name| self.positions[name]),
             changes: Vec::new(),
             range,
             covered: Some(id.clone()),
