@@ -8,6 +8,7 @@
 //! for a route.
 
 mod descriptions;
+pub mod headers;
 
 use crate::limits::MAX_NODE_ID;
 use crate::service::browse::{BrowsePage, VersionPage};
@@ -151,6 +152,16 @@ impl ValueType {
             Events => json!({"description": EVENTS}),
             Flag => json!({"type": "boolean"}),
             Any => json!({}),
+        }
+    }
+
+    /// Generated clients encode and parse every body as JSON unless their user says otherwise.
+    fn note(self) -> Option<&'static str> {
+        match self {
+            Bytes => Some("Raw bytes, not JSON. Turn off your client's JSON encoding and parsing"),
+            Text => Some("Plain text, not JSON"),
+            Events => Some("A stream of server-sent events, not JSON. Read it as it arrives"),
+            _ => None,
         }
     }
 
@@ -354,8 +365,10 @@ const FIGURES: &[Parameter] = &[(
     "Number of recent samples, up to 600",
 )];
 
-/// A route's method, path, summary, parameters, request body, success status and response body.
+/// A route's method, path, operation ID, summary, parameters, request body, success status and
+/// response body. Generated clients name their methods after the IDs, so those must not change.
 type Operation = (
+    &'static str,
     &'static str,
     &'static str,
     &'static str,
@@ -367,44 +380,44 @@ type Operation = (
 
 #[rustfmt::skip]
 const OPERATIONS: &[Operation] = &[
-    ("get", "/v1/kv", "List keys in sorted order", LIST, None, 200, Some(Type("ListPage"))),
-    ("get", "/v1/kv/{key}", "Read a key", GET, None, 200, Some(Bytes)),
-    ("put", "/v1/kv/{key}", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
-    ("delete", "/v1/kv/{key}", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
-    ("get", "/v1/browse", "List folders, search keys, or list deleted keys", BROWSE, None, 200, Some(Type("BrowsePage"))),
-    ("get", "/v1/versions", "List the versions of a key, newest first", VERSIONS, None, 200, Some(Type("VersionPage"))),
-    ("post", "/v1/txn", "Run a transaction", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
-    ("post", "/v1/leases", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
-    ("get", "/v1/leases", "List leases, 1,000 per page", LEASES, None, 200, Some(Type("LeaseList"))),
-    ("get", "/v1/leases/{id}", "Get a lease's remaining TTL and keys", &[LEASE], None, 200, Some(Type("LeaseDetails"))),
-    ("post", "/v1/leases/{id}", "Renew a lease", &[LEASE], None, 200, Some(Type("LeaseTime"))),
-    ("delete", "/v1/leases/{id}", "Revoke a lease and atomically delete its keys", &[LEASE], None, 204, None),
-    ("get", "/v1/watch", "Watch a key or prefix", WATCH, None, 200, Some(Events)),
-    ("get", "/v1/backup", "Download a consistent backup", BACKUP, None, 200, Some(Bytes)),
-    ("post", "/v1/restore", "Run one step of a full restore", RESTORE, Some(Bytes), 204, None),
-    ("post", "/v1/compact", "Discard the history before a revision", COMPACT, None, 200, Some(Type("Compaction"))),
-    ("get", "/v1/alarms", "List active alarms", &[], None, 200, Some(Type("AlarmList"))),
-    ("delete", "/v1/alarms", "Disarm alarms of one type", DISARM, None, 200, Some(Type("AlarmList"))),
-    ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
-    ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),
-    ("post", "/v1/tokens", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),
-    ("get", "/v1/access", "List users and roles", &[], None, 200, Some(Type("AccessList"))),
-    ("post", "/v1/access", "Change users and roles", &[], Some(Type("AccessChange")), 204, None),
-    ("get", "/v1/cluster", "Get this node's view of the cluster", &[], None, 200, Some(Type("Status"))),
-    ("get", "/v1/cluster/members", "List the members", &[], None, 200, Some(Type("MemberList"))),
-    ("post", "/v1/cluster/members", "Change the membership", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
-    ("delete", "/v1/cluster/members/{id}", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
-    ("post", "/v1/cluster/transfer", "Transfer leadership", &[TRANSFER_RANGE], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
-    ("get", "/v1/ranges", "List ranges, their leaders and recent placement decisions", &[], None, 200, Some(Type("RangesView"))),
-    ("post", "/v1/ranges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
-    ("post", "/v1/ranges/plan", "Validate a range change without applying it", &[], Some(Type("RangeChange")), 200, Some(Type("RangePlan"))),
-    ("get", "/v1/past", "Download a recording of the last ten minutes", PAST, None, 200, Some(Type("ClusterPast"))),
-    ("get", "/v1/figures", "Get the statistics shown in the console", FIGURES, None, 200, Some(Type("Figures"))),
-    ("post", "/v1/chaos", "Inject a fault (requires `--enable-chaos`)", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
-    ("get", "/v1/openapi.json", "Get this API as an OpenAPI 3.1 document", &[], None, 200, Some(Any)),
-    ("get", "/metrics", "Get Prometheus metrics", &[], None, 200, Some(Text)),
-    ("get", "/healthz", "Check liveness", &[], None, 200, Some(Text)),
-    ("get", "/readyz", "Check readiness", &[], None, 200, Some(Text)),
+    ("get", "/v1/kv", "listKeys", "List keys in sorted order", LIST, None, 200, Some(Type("ListPage"))),
+    ("get", "/v1/kv/{key}", "getKey", "Read a key", GET, None, 200, Some(Bytes)),
+    ("put", "/v1/kv/{key}", "putKey", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
+    ("delete", "/v1/kv/{key}", "deleteKey", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
+    ("get", "/v1/browse", "browseKeys", "List folders, search keys, or list deleted keys", BROWSE, None, 200, Some(Type("BrowsePage"))),
+    ("get", "/v1/versions", "listVersions", "List the versions of a key, newest first", VERSIONS, None, 200, Some(Type("VersionPage"))),
+    ("post", "/v1/txn", "runTransaction", "Run a transaction", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
+    ("post", "/v1/leases", "grantLease", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
+    ("get", "/v1/leases", "listLeases", "List leases, 1,000 per page", LEASES, None, 200, Some(Type("LeaseList"))),
+    ("get", "/v1/leases/{id}", "getLease", "Get a lease's remaining TTL and keys", &[LEASE], None, 200, Some(Type("LeaseDetails"))),
+    ("post", "/v1/leases/{id}", "renewLease", "Renew a lease", &[LEASE], None, 200, Some(Type("LeaseTime"))),
+    ("delete", "/v1/leases/{id}", "revokeLease", "Revoke a lease and atomically delete its keys", &[LEASE], None, 204, None),
+    ("get", "/v1/watch", "watch", "Watch a key or prefix", WATCH, None, 200, Some(Events)),
+    ("get", "/v1/backup", "downloadBackup", "Download a consistent backup", BACKUP, None, 200, Some(Bytes)),
+    ("post", "/v1/restore", "restoreBackup", "Run one step of a full restore", RESTORE, Some(Bytes), 204, None),
+    ("post", "/v1/compact", "compact", "Discard the history before a revision", COMPACT, None, 200, Some(Type("Compaction"))),
+    ("get", "/v1/alarms", "listAlarms", "List active alarms", &[], None, 200, Some(Type("AlarmList"))),
+    ("delete", "/v1/alarms", "disarmAlarms", "Disarm alarms of one type", DISARM, None, 200, Some(Type("AlarmList"))),
+    ("post", "/v1/sessions", "openSession", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
+    ("delete", "/v1/sessions/{id}", "closeSession", "Close a session", &[SESSION], None, 204, None),
+    ("post", "/v1/tokens", "createToken", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),
+    ("get", "/v1/access", "getAccess", "List users and roles", &[], None, 200, Some(Type("AccessList"))),
+    ("post", "/v1/access", "changeAccess", "Change users and roles", &[], Some(Type("AccessChange")), 204, None),
+    ("get", "/v1/cluster", "getStatus", "Get this node's view of the cluster", &[], None, 200, Some(Type("Status"))),
+    ("get", "/v1/cluster/members", "listMembers", "List the members", &[], None, 200, Some(Type("MemberList"))),
+    ("post", "/v1/cluster/members", "changeMembers", "Change the membership", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
+    ("delete", "/v1/cluster/members/{id}", "removeMember", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
+    ("post", "/v1/cluster/transfer", "transferLeadership", "Transfer leadership", &[TRANSFER_RANGE], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
+    ("get", "/v1/ranges", "listRanges", "List ranges, their leaders and recent placement decisions", &[], None, 200, Some(Type("RangesView"))),
+    ("post", "/v1/ranges", "changeRanges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
+    ("post", "/v1/ranges/plan", "planRangeChange", "Validate a range change without applying it", &[], Some(Type("RangeChange")), 200, Some(Type("RangePlan"))),
+    ("get", "/v1/past", "downloadRecording", "Download a recording of the last ten minutes", PAST, None, 200, Some(Type("ClusterPast"))),
+    ("get", "/v1/figures", "getStatistics", "Get the statistics shown in the console", FIGURES, None, 200, Some(Type("Figures"))),
+    ("post", "/v1/chaos", "injectFault", "Inject a fault (requires `--enable-chaos`)", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
+    ("get", "/v1/openapi.json", "getOpenApi", "Get this API as an OpenAPI 3.1 document", &[], None, 200, Some(Any)),
+    ("get", "/metrics", "getMetrics", "Get Prometheus metrics", &[], None, 200, Some(Text)),
+    ("get", "/healthz", "checkLiveness", "Check liveness", &[], None, 200, Some(Text)),
+    ("get", "/readyz", "checkReadiness", "Check readiness", &[], None, 200, Some(Text)),
 ];
 
 /// Builds the OpenAPI document. A node without `--lease-reads` omits that read mode.
@@ -440,7 +453,7 @@ pub fn document(lease_reads: bool) -> Value {
     document["security"] = json!([{}, {"token": []}, {"password": []}]);
     document["info"] = json!({
         "title": "Raftwerk",
-        "description": descriptions::OVERVIEW,
+        "description": format!("{}\n\n{}", descriptions::OVERVIEW, headers::manual()),
         "version": env!("CARGO_PKG_VERSION"),
     });
     for operation in OPERATIONS {
@@ -483,12 +496,12 @@ impl Inputs {
 
     /// Whether the route takes a request body.
     pub fn has_body(self) -> bool {
-        let (_method, _path, _summary, _parameters, body, ..) = self.operation;
+        let (_method, _path, _id, _summary, _parameters, body, ..) = self.operation;
         body.is_some()
     }
 
     fn parameters(self) -> impl Iterator<Item = &'static Parameter> {
-        let (_method, path, _summary, parameters, ..) = self.operation;
+        let (_method, path, _id, _summary, parameters, ..) = self.operation;
         let is_store_route = STORE_ROUTES.iter().any(|start| path.starts_with(start));
         parameters.iter().chain(is_store_route.then_some(&RANGE))
     }
@@ -496,7 +509,7 @@ impl Inputs {
 
 /// The OpenAPI operation object for a route.
 fn describe(operation: &'static Operation) -> Value {
-    let (method, path, about, _, body, status, response_body) = operation;
+    let (method, path, id, about, _, body, status, response_body) = operation;
     let parameters =
         Inputs { operation }
             .parameters()
@@ -509,18 +522,23 @@ fn describe(operation: &'static Operation) -> Value {
                     "schema": value_type.schema(),
                 })
             });
-    let mut success = json!({"description": "Success"});
+    let mut success = json!({
+        "description": response_body.and_then(ValueType::note).unwrap_or("Success"),
+        "headers": headers::of_success(method, path),
+    });
     if let Some(value_type) = response_body {
         success["content"] = value_type.body();
     }
     let problem = Type("Problem").schema();
     let mut route = json!({
+        "operationId": id,
         "summary": about,
         "parameters": parameters.collect::<Vec<_>>(),
         "responses": {
             status.to_string(): success,
             "default": {
                 "description": "An error. After status 500 or 504, a write's outcome is unknown",
+                "headers": headers::of_error(),
                 "content": {"application/problem+json": {"schema": problem}},
             },
         },
@@ -530,6 +548,9 @@ fn describe(operation: &'static Operation) -> Value {
     }
     if let Some(value_type) = body {
         route["requestBody"] = json!({"required": true, "content": value_type.body()});
+        if let Some(note) = value_type.note() {
+            route["requestBody"]["description"] = json!(note);
+        }
     }
     route
 }
@@ -552,5 +573,38 @@ fn constrain_node_fields(schema: &mut Value) {
             }
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn generated_client_has_method_names_revisions_and_raw_values() {
+        let document = document(/* lease_reads */ false);
+        let ids = OPERATIONS.iter().map(|(method, path, ..)| {
+            document["paths"][path][method]["operationId"]
+                .as_str()
+                .unwrap()
+        });
+        assert_eq!(BTreeSet::from_iter(ids).len(), OPERATIONS.len());
+        let key = &document["paths"]["/v1/kv/{key}"];
+        let read = &key["get"]["responses"]["200"];
+        assert_eq!(
+            read["headers"]["Raftwerk-Revision"]["schema"]["type"],
+            "integer"
+        );
+        assert!(read["headers"]["ETag"].is_object());
+        assert!(read["headers"]["Raftwerk-Lease-Token"].is_null());
+        for body in [read, &key["put"]["requestBody"]] {
+            assert!(
+                body["description"]
+                    .as_str()
+                    .unwrap()
+                    .starts_with("Raw bytes")
+            );
+        }
     }
 }

@@ -5,6 +5,7 @@
 //! carry parameters meant for another server. The etcd gateway is exempt because it follows etcd.
 
 use super::openapi::Inputs;
+use super::openapi::headers::CACHE_HEADERS;
 use super::query::QueryParams;
 use crate::auth::login::supervisor;
 use crate::limits::JSON_BODY_BYTES;
@@ -15,9 +16,6 @@ use raftwerk_net::request_body;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_FORWARDED};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
-
-/// Conditional headers for caching. A read may ignore them, because a full response is also valid.
-const CACHE_HEADERS: [&str; 3] = ["if-none-match", "if-modified-since", "if-range"];
 
 /// Returns the request if its route uses all of its inputs.
 ///

@@ -69,20 +69,7 @@ fields.
 | `lease` | The leader alone; requires `--lease-reads` | Linearizable if clock drift is bounded |
 | `follower` | The receiving node, after contacting the leader | Linearizable |
 | `quorum` | The receiving node, after contacting a quorum | Linearizable, even without a leader |
-| `stale` | The receiving node, immediately | May be out of date |
-
-## Response headers
-
-| Header | Meaning |
-|---|---|
-| `Raftwerk-Revision` | The key's revision for a single-key read; otherwise the store revision |
-| `ETag` | The key's revision, for use with `If-Match` |
-| `Raftwerk-Node`, `Raftwerk-Term` | The responding node and its term |
-| `Raftwerk-Age-Ms` | Upper bound on the age of a stale read, if known |
-| `Raftwerk-Cluster` | Cluster ID, for watches and leases. Send it back to detect a replaced cluster |
-| `Raftwerk-Lease-Token` | With authentication, a bearer token that keeps the granted or renewed lease alive. It survives a password change |
-| `Raftwerk-Omitted-Entries` | Number of possibly committed log entries missing from a backup |
-| `Retry-After` | Seconds to wait before retrying |";
+| `stale` | The receiving node, immediately | May be out of date |";
 
 const LIST: &str = "\
 A page is also limited to 4 MiB. While `more` is true, pass `next` unchanged to get the next page.";
@@ -135,6 +122,8 @@ them and then watch from the next revision. Discard an incomplete event when res
 - A `progress` event advances the ID at the start and after 3 idle seconds.
 - An `end` event carries a `Problem`: the node is stopping, was removed or has no leader (except
   with `read=stale`), or the next revision was compacted.
+- With `Accept: text/event-stream`, which an `EventSource` sends, a temporary failure to open the
+  watch is also an `end` event, with status 200. A browser would give up after any other status.
 - A client that half-closes its connection receives two empty comments (`:`) and keeps its watch.";
 
 const BACKUP: &str = "\
