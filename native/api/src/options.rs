@@ -41,8 +41,8 @@ pub struct ApiOptions {
     /// or live-migrated VM may return stale values after a new leader is elected.
     #[arg(long)]
     pub lease_reads: bool,
-    /// Additional URLs at which members serve the console, such as a published container port. A
-    /// page from such a URL may use this node when its own node fails.
+    /// URLs of web pages that may use this node's HTTP API: your application's, or the console's at
+    /// another URL, such as a published container port.
     #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = origin)]
     pub console_urls: Vec<Origin>,
     /// Node name in the etcd member list.

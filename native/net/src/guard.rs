@@ -93,6 +93,15 @@ pub fn record_rejection(error: &ApiError, headers: &HeaderMap) {
     }
 }
 
+/// Counts and logs a read that has passed [`Guard::check`], if the browser will hide its response from
+/// the page that sent it.
+pub fn record_if_blocked(headers: &HeaderMap) {
+    let origin = text(headers, &header::ORIGIN);
+    if origin.is_some_and(|origin| !same_origin(origin, text(headers, &header::HOST))) {
+        Limit::Origin.record_with(origin);
+    }
+}
+
 /// Returns a header's value. One that is not valid text counts as empty, which matches nothing.
 fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name).map(|value| value.to_str().unwrap_or(""))

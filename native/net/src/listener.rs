@@ -1,6 +1,7 @@
 //! Accepts connections. Each one takes a permit (`permits`) and is then served (`connection`).
 
 mod connection;
+mod event_source;
 mod hangup;
 mod parse_errors;
 mod peer_port;

@@ -51,7 +51,7 @@ limits! {
         "Spread the waiters over more nodes";
     Logins "logins": "rejected a login, because too many are waiting",
         "Reuse tokens, and look for a client with a wrong password";
-    Origin "origin": "rejected a request from a page of another origin",
+    Origin "origin": "did not allow a request from a page of another origin",
         "If the page is yours, add its URL to the node's --console-urls and use the /v1/ API, or serve both through one proxy";
     RequestMemory "request_memory": "rejected a request, because the memory for request bodies is in use",
         "Send fewer large requests at a time";

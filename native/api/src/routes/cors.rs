@@ -1,14 +1,31 @@
-//! CORS between nodes, so that the console and the poll app keep working after the node that served
-//! them fails.
+//! CORS for the pages in `--console-urls`, and between nodes, so that the console and the poll app
+//! keep working after the node that served them fails.
 
 use crate::console::poll;
+use crate::http::openapi::headers;
 use crate::options::origin::Origin;
 use crate::service::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
 use raftwerk_net::tls::Remote;
 use raftwerk_wire::client::{HEADER_CLUSTER, console};
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
+
+static ALLOWED_HEADERS: LazyLock<HeaderValue> = LazyLock::new(|| {
+    let mut names = headers::of_requests();
+    // The console marks its requests with this, so that a 401 opens no password dialog.
+    names.insert("x-requested-with".to_string());
+    // The origin check trusts this header, so no page may ever set it.
+    names.remove("x-forwarded-host");
+    list(names)
+});
+
+static EXPOSED_HEADERS: LazyLock<HeaderValue> = LazyLock::new(|| list(headers::of_responses()));
+
+fn list(names: BTreeSet<String>) -> HeaderValue {
+    HeaderValue::try_from(Vec::from_iter(names).join(", ")).expect("header names are ASCII")
+}
 
 /// Removes the `Origin` header if a member served the page, and such pages use the route. The
 /// cross-origin check then accepts the request. Returns the removed value.
@@ -52,21 +69,19 @@ fn is_used_by_pages(path: &str) -> bool {
     poll::API.contains(&path) || path.strip_prefix('/').is_some_and(console::is_route)
 }
 
-/// Lets a page that was loaded from `origin`, another node, read the response.
+/// Lets a page that was loaded from `origin` read the response.
 pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    headers.insert(
+        header::ACCESS_CONTROL_ALLOW_HEADERS,
+        ALLOWED_HEADERS.clone(),
+    );
+    headers.insert(
+        header::ACCESS_CONTROL_EXPOSE_HEADERS,
+        EXPOSED_HEADERS.clone(),
+    );
     for (name, value) in [
         (header::ACCESS_CONTROL_ALLOW_METHODS, "PUT, DELETE"),
-        // `X-Forwarded-Host` must never be listed, because the origin check trusts it.
-        (
-            header::ACCESS_CONTROL_ALLOW_HEADERS,
-            "authorization, content-type, raftwerk-cluster, raftwerk-range, raftwerk-session, \
-             raftwerk-sequence, x-requested-with",
-        ),
-        (
-            header::ACCESS_CONTROL_EXPOSE_HEADERS,
-            "raftwerk-age-ms, raftwerk-cluster, raftwerk-node, raftwerk-range, raftwerk-revision",
-        ),
         // A client certificate counts as credentials.
         (header::ACCESS_CONTROL_ALLOW_CREDENTIALS, "true"),
         (header::ACCESS_CONTROL_MAX_AGE, "600"),
@@ -129,6 +144,37 @@ mod tests {
         assert!(is_used_by_pages("/v1/kv/a/b") && is_used_by_pages("/v3/kv/txn"));
         for path in ["/v1/peer", "/v1/cluster/ids", "/v1/restore", "/v3/kv/put"] {
             assert!(!is_used_by_pages(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn pages_can_use_the_documented_headers() {
+        let mut headers = HeaderMap::new();
+        allow(
+            HeaderValue::from_static("http://localhost:5173"),
+            &mut headers,
+        );
+        let lists = |list, name| {
+            let names: &HeaderValue = &headers[list];
+            names
+                .to_str()
+                .unwrap()
+                .split(", ")
+                .any(|listed| listed == name)
+        };
+        for name in "authorization if-match if-none-match last-event-id raftwerk-cluster raftwerk-range raftwerk-session".split(' ') {
+            assert!(lists(header::ACCESS_CONTROL_ALLOW_HEADERS, name), "{name}");
+        }
+        for name in ["x-forwarded-host", "raftwerk-forwarded"] {
+            assert!(!lists(header::ACCESS_CONTROL_ALLOW_HEADERS, name), "{name}");
+        }
+        for name in [
+            "etag",
+            "raftwerk-lease-token",
+            "raftwerk-range",
+            "retry-after",
+        ] {
+            assert!(lists(header::ACCESS_CONTROL_EXPOSE_HEADERS, name), "{name}");
         }
     }
 }

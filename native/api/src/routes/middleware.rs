@@ -19,7 +19,7 @@ use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode,
 use axum::middleware::Next;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_net::budget::{response, share};
-use raftwerk_net::guard::{Guard, record_rejection};
+use raftwerk_net::guard::{Guard, record_if_blocked, record_rejection};
 use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
 use raftwerk_net::listener::is_reserved_for;
 use raftwerk_net::problem::ApiError;
@@ -174,6 +174,7 @@ fn check_host(guard: &Guard, request: &mut Request<Body>) -> Result<(), ApiError
             guard.restore_host(request.headers_mut());
             guard.check(request.method(), request.headers())
         })
+        .inspect(|()| record_if_blocked(request.headers()))
         .inspect_err(|error| record_rejection(error, request.headers()))
 }
 

@@ -1,6 +1,7 @@
 //! Serves one HTTP/1 or HTTP/2 connection, admitting each request by the rules in `permits`.
 
 use super::Protocols;
+use super::event_source::EventSource;
 use super::hangup::Hangup;
 use super::parse_errors::{ExplainErrors, ResponsePhase};
 use super::peer_port::NodesOnly;
@@ -351,6 +352,7 @@ impl Context {
     /// Admits a request of either HTTP version, and passes it to the routes.
     async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         request.extensions_mut().insert(Arc::clone(&self.remote));
+        let event_source = EventSource::of(&request);
         if self.nodes_only {
             request.extensions_mut().insert(NodesOnly);
         }
@@ -388,9 +390,13 @@ impl Context {
             response.headers_mut().insert(name, value);
             response.extensions_mut().insert(Endless::Watch);
         }
-        match response.extensions().get::<Endless>().copied() {
+        let response = match response.extensions().get::<Endless>().copied() {
             Some(kind) if !self.state.has_reserved_permit() => self.admit_stream(response, kind),
             _ => response,
+        };
+        match event_source {
+            Some(event_source) => event_source.respond(response),
+            None => response,
         }
     }
 
@@ -398,7 +404,14 @@ impl Context {
     fn admit_stream(&self, response: Response<Body>, kind: Endless) -> Response<Body> {
         let Some(permit) = self.permits.begin_stream(&self.state, kind) else {
             let message = "too many connections carry watches; close one or use another node";
-            return ApiError::new(ErrorKind::Overloaded, message).into_response();
+            let mut error = ApiError::new(ErrorKind::Overloaded, message).into_response();
+            // Without these, a page of another origin could not read the error.
+            let headers = response.headers().iter();
+            let cors = headers.filter(|(name, _)| name.as_str().starts_with("access-control-"));
+            error
+                .headers_mut()
+                .extend(cors.map(|(name, value)| (name.clone(), value.clone())));
+            return error;
         };
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             self.state.set_websocket_permit(Some(permit));

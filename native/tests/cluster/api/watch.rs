@@ -227,3 +227,30 @@ async fn stale_watch_survives_partition_and_snapshot() {
     let is_installed = async || cluster.metric(follower, "snapshots_installed_total").await > 0;
     wait_for("the follower installs a snapshot", is_installed).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn event_source_keeps_reconnecting_without_a_quorum() {
+    let mut cluster = Cluster::started(2).await;
+    cluster.leader().await;
+    cluster.stop(2).await;
+    let path = "/v1/watch?key=a&follow=false";
+    wait_for("an outage", async || {
+        cluster.client(1).get(path).await.status == 503
+    })
+    .await;
+    let headers = [
+        ("accept", "text/event-stream"),
+        ("origin", "http://localhost:1"),
+    ];
+    let response = cluster.client(1).with_headers(&headers).get(path).await;
+    assert_eq!(response.status, 200);
+    let events = EventReader::default().feed(&response.body).expect("events");
+    assert!(matches!(&events[..], [WatchEvent::End(problem)] if problem.kind == "no_leader"));
+    // That page is not in `--console-urls`, so its browser hides the response.
+    let metrics = cluster.client(1).get("/metrics").await;
+    let metrics = String::from_utf8_lossy(&metrics.body);
+    let blocked = metrics
+        .lines()
+        .find(|line| line.contains(r#"limit="origin""#));
+    assert!(!blocked.expect("the counter").ends_with(" 0"));
+}
