@@ -115,6 +115,10 @@ pub(crate) const READY_TIMEOUT: Duration = Duration::from_millis(800);
 /// Concurrent client requests. Further ones wait.
 pub(crate) const HTTP_REQUESTS: usize = 1_024;
 
+/// HTTP watches that are being opened at once. Further ones wait, but not in the queue of other
+/// requests: a late watch loses nothing, and a late lease renewal releases a lock.
+pub(crate) const OPENING_WATCHES: usize = 256;
+
 /// Concurrent client requests per connection.
 pub(crate) const HTTP_REQUESTS_PER_CONNECTION: usize = HTTP_REQUESTS / 4;
 

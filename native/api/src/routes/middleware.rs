@@ -7,7 +7,7 @@ use crate::console::{observe, probe, stats};
 use crate::http::response::HttpResult;
 use crate::http::sign_in::{ErrorStyle, Visit};
 use crate::http::{audit, checks, node_selection, sign_in, validation};
-use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_PER_CONNECTION};
+use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_PER_CONNECTION, OPENING_WATCHES};
 use crate::options::origin::Origin;
 use crate::options::{ApiOptions, NodeInfo, PageFn};
 use crate::service::group::GroupHandle;
@@ -51,10 +51,7 @@ pub(crate) struct HttpState {
     guard: Guard,
     /// `--console-urls`.
     console_urls: Vec<Origin>,
-    /// Limits concurrent client requests.
-    requests: Semaphore,
-    /// A separate limit for requests from peers, probes and operators.
-    reserved_requests: Semaphore,
+    limits: RequestLimits,
     pub page: Option<PageFn>,
     /// `--lease-reads`, for the OpenAPI document.
     pub lease_reads: bool,
@@ -131,11 +128,62 @@ pub async fn handle(
 /// A request's connection permit and node permit.
 type Permits<'a> = (Option<OwnedSemaphorePermit>, SemaphorePermit<'a>);
 
-/// Waits for a permit, or returns `None` on timeout. HTTP/2 requests also take a per-connection
-/// permit, since only they can run concurrently on one connection.
-async fn acquire(permits: &Semaphore, version: Version) -> Option<Permits<'_>> {
+/// The limits on concurrent requests.
+struct RequestLimits {
+    /// For client requests.
+    requests: Semaphore,
+    /// For requests from peers, probes and operators, so that busy clients cannot keep them waiting.
+    reserved: Semaphore,
+    /// For clients' watches, until they are open.
+    watches: Semaphore,
+}
+
+/// The permits that a request needs.
+struct Queue<'a> {
+    permits: &'a Semaphore,
+    /// Whether it also needs one of its connection's permits.
+    is_limited_per_connection: bool,
+}
+
+impl RequestLimits {
+    fn new() -> RequestLimits {
+        RequestLimits {
+            requests: Semaphore::new(HTTP_REQUESTS),
+            reserved: Semaphore::new(FORWARDED_REQUESTS as usize),
+            watches: Semaphore::new(OPENING_WATCHES),
+        }
+    }
+
+    /// Returns `None` if the request's route has limits of its own.
+    fn queue_for(&self, request: &Request<Body>) -> Option<Queue<'_>> {
+        let path = request.uri().path();
+        if WITH_OWN_LIMITS
+            .iter()
+            .any(|prefix| path.starts_with(prefix))
+        {
+            return None;
+        }
+        let is_watch = path == "/v1/watch";
+        let permits = if is_reserved_for(request) {
+            &self.reserved
+        } else if is_watch {
+            &self.watches
+        } else {
+            &self.requests
+        };
+        Some(Queue {
+            permits,
+            // Only HTTP/2 requests can run concurrently on one connection.
+            is_limited_per_connection: request.version() == Version::HTTP_2 && !is_watch,
+        })
+    }
+}
+
+/// Waits for a request's permits, or returns `None` on timeout.
+async fn acquire(queue: Queue<'_>) -> Option<Permits<'_>> {
+    let permits = queue.permits;
     let mut connection_permit = None;
-    if version == Version::HTTP_2
+    if queue.is_limited_per_connection
         && let Some(permits) = share::requests(HTTP_REQUESTS_PER_CONNECTION)
     {
         connection_permit = Some(match Arc::clone(&permits).try_acquire_owned() {
@@ -205,8 +253,8 @@ async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> Htt
     }
     let mut _permits = None;
     let mut has_waited = false;
-    if let Some(permits) = state.semaphore_for(&request) {
-        let mut acquired = pin!(acquire(permits, request.version()));
+    if let Some(queue) = state.limits.queue_for(&request) {
+        let mut acquired = pin!(acquire(queue));
         // Await the permits, and note whether they were available at once.
         let acquired = poll_fn(|context| {
             let polled = acquired.as_mut().poll(context);
@@ -253,8 +301,7 @@ impl HttpState {
             metrics: Arc::clone(&main.local().metrics),
             guard: info.guard,
             console_urls: options.console_urls.clone(),
-            requests: Semaphore::new(HTTP_REQUESTS),
-            reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
+            limits: RequestLimits::new(),
             page: info.page,
             lease_reads: options.lease_reads,
         }
@@ -265,28 +312,13 @@ impl HttpState {
             || supervisor::is_from_supervisor(request.headers())
             || checks::acts_as_node(request)
     }
-
-    /// The concurrency limit that applies to a request, or `None` if its route has its own. Peers,
-    /// probes and operators have a separate limit, so that busy clients cannot keep them waiting.
-    fn semaphore_for(&self, request: &Request<Body>) -> Option<&Semaphore> {
-        let path = request.uri().path();
-        if WITH_OWN_LIMITS
-            .iter()
-            .any(|prefix| path.starts_with(prefix))
-        {
-            None
-        } else if is_reserved_for(request) {
-            Some(&self.reserved_requests)
-        } else {
-            Some(&self.requests)
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use futures_util::FutureExt;
+    use futures_util::future::BoxFuture;
     use tokio::task::unconstrained;
 
     #[test]
@@ -314,8 +346,8 @@ mod tests {
 
     #[tokio::test]
     async fn one_connection_gets_a_quarter_of_the_permits() {
-        let permits = Semaphore::new(HTTP_REQUESTS);
-        let free = || acquire(&permits, Version::HTTP_2).now_or_never().flatten();
+        let limits = RequestLimits::new();
+        let free = || queued(&limits, "/v1/kv/a").now_or_never().flatten();
         let acquire_all = || {
             unconstrained(share::scope(Default::default(), async {
                 Vec::from_iter(std::iter::from_fn(free))
@@ -324,5 +356,36 @@ mod tests {
         let first = acquire_all().await;
         let second = acquire_all().await;
         assert_eq!([first.len(), second.len()], [HTTP_REQUESTS / 4; 2]);
+    }
+
+    /// Waits for the permits of an HTTP/2 request.
+    fn queued<'a>(limits: &'a RequestLimits, path: &str) -> BoxFuture<'a, Option<Permits<'a>>> {
+        let request = Request::builder().uri(path).version(Version::HTTP_2);
+        acquire(
+            limits
+                .queue_for(&request.body(Body::empty()).unwrap())
+                .unwrap(),
+        )
+        .boxed()
+    }
+
+    #[tokio::test]
+    async fn renewals_and_opening_watches_do_not_wait_for_each_other() {
+        let (watch, renewal) = ("/v1/watch?key=a", "/v1/leases/7");
+        for (burst, other) in [(watch, renewal), (renewal, watch)] {
+            let limits = RequestLimits::new();
+            let connection = async {
+                let mut requests =
+                    Vec::from_iter((0..2 * HTTP_REQUESTS).map(|_| queued(&limits, burst)));
+                let running = Vec::from_iter(
+                    requests
+                        .iter_mut()
+                        .filter_map(|request| request.now_or_never()),
+                );
+                assert!(running.len() < requests.len());
+                assert!(queued(&limits, other).now_or_never().flatten().is_some());
+            };
+            unconstrained(share::scope(Default::default(), connection)).await;
+        }
     }
 }

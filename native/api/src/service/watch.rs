@@ -12,6 +12,7 @@ use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Update, Watch};
 use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
+use raftwerk_net::time_slice;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::access::PermissionType;
 use std::sync::Arc;
@@ -35,6 +36,11 @@ impl Operation for Subscribe {
     type Reply = Served<Result<Subscription, Compacted>>;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        // All clients of a failed node open their streams at once, and renewals must not wait for
+        // that. A stream opens its further watches one at a time, so those cannot crowd the thread.
+        if self.stream_bytes > 0 {
+            time_slice::wait().await;
+        }
         let group = cx.group;
         let range_check = self.range_check;
         let keys = &self.watch.keys;

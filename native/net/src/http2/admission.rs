@@ -14,6 +14,10 @@ use tokio::time::timeout;
 const REQUEST_BYTES: usize = 1 << 10;
 const HEADER_BYTES: usize = 96;
 
+/// The lease renewals per connection that may pass the queue, where they could wait behind thousands
+/// of watches.
+const EXEMPT_RENEWALS: usize = 64;
+
 /// The process's memory for queued requests.
 static QUEUED_BYTES: Semaphore = Semaphore::const_new(HTTP2_QUEUE_BYTES);
 
@@ -23,6 +27,7 @@ pub struct Admission {
     connection_permits: Semaphore,
     /// One request per connection is exempt from the node-wide limit, as in HTTP/1.
     exempt_permit: Semaphore,
+    renewal_permits: Semaphore,
 }
 
 /// A request that may run now, or that has a place in the queue.
@@ -44,6 +49,7 @@ impl Admission {
             capacity,
             connection_permits: Semaphore::new(HTTP2_REQUESTS_OF_CONNECTION),
             exempt_permit: Semaphore::new(1),
+            renewal_permits: Semaphore::new(EXEMPT_RENEWALS),
         }
     }
 
@@ -58,6 +64,14 @@ impl Admission {
             return Some(Ticket::Admitted(Permit {
                 connection: Some(connection),
                 node: Some(node),
+            }));
+        }
+        if is_renewal(fields)
+            && let Ok(connection) = self.renewal_permits.try_acquire()
+        {
+            return Some(Ticket::Admitted(Permit {
+                connection: Some(connection),
+                node: None,
             }));
         }
         // The request has to wait. Its headers stay in memory meanwhile, so charge them to the
@@ -93,6 +107,17 @@ impl Admission {
     }
 }
 
+/// Whether a request renews a lease, through the HTTP API or etcd's gateway.
+fn is_renewal(fields: &[Field]) -> bool {
+    let field = |wanted: &[u8]| {
+        let found = fields.iter().find(|(name, _)| name == wanted);
+        found.map_or(&[][..], |(_, value)| value)
+    };
+    let path = field(b":path");
+    field(b":method") == b"POST"
+        && (path.starts_with(b"/v1/leases/") || path.ends_with(b"/lease/keepalive"))
+}
+
 impl<'a> Ticket<'a> {
     /// Waits until the request may run. Returns `None` on timeout.
     pub async fn admitted(self) -> Option<Permit<'a>> {
@@ -113,5 +138,29 @@ impl Permit<'_> {
     pub fn release_for_stream(&mut self) {
         drop(self.connection.take());
         self.node.take_if(|_| Memory::current().is_plentiful());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renewals_pass_queued_watches() {
+        let admission = Admission::new(Arc::default());
+        let enter = |method: &'static str, path: &'static str| {
+            let fields = [
+                (":method".into(), method.into()),
+                (":path".into(), path.into()),
+            ];
+            admission.enter(&fields).unwrap()
+        };
+        let watches = (0..=HTTP2_REQUESTS_OF_CONNECTION).map(|_| enter("GET", "/v1/watch?key=a"));
+        let watches = Vec::from_iter(watches);
+        assert!(matches!(watches.last(), Some(Ticket::Queued(..))));
+        assert!(matches!(enter("GET", "/v1/leases/7"), Ticket::Queued(..)));
+        for path in ["/v1/leases/7", "/v3/lease/keepalive"] {
+            assert!(matches!(enter("POST", path), Ticket::Admitted(_)));
+        }
     }
 }
