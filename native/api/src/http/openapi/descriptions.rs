@@ -127,9 +127,8 @@ them and then watch from the next revision. Discard an incomplete event when res
 - A client that half-closes its connection receives two empty comments (`:`) and keeps its watch.";
 
 const BACKUP: &str = "\
-Send `Accept: application/vnd.raftwerk.backup.v2` to include leases and users. Such a backup covers
-all ranges, unless `prefix`, `Raftwerk-Range` or `read=stale` is set. Without the header, the backup
-uses format 1, which has only keys. Returns 503 `restoring` during a restore.";
+The backup has the keys, leases and users of all ranges. `prefix` and `Raftwerk-Range` select a part,
+and `read=stale` can read only one group. Returns 503 `restoring` during a restore.";
 
 const RESTORE: &str = "\
 `raftwerk restore` uses this route to upload a backup to an empty cluster in chunks. Every step is

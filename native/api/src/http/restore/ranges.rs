@@ -39,7 +39,7 @@ pub async fn prepare(
     if !is_restorable && main.is_importing() {
         let message = "an interrupted restore left keys or other ranges behind. Nothing was done. \
                    Complete it with the original backup, restore to a new cluster, or run \
-                   `raftwerk restore --abort` and then restore only keys and values";
+                   `raftwerk restore --abort` and then restore with --keys-only";
         return Err(ApiError::new(ErrorKind::NotPossible, message));
     }
     if !is_restorable {
