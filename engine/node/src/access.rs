@@ -71,7 +71,7 @@ impl fmt::Debug for Secret {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Password {
-    /// A password that bcrypt cannot hash (72 bytes or more, or with a NUL byte), or one that an
+    /// A password that bcrypt cannot hash because it contains a NUL byte, or one that an
     /// earlier release set.
     Pbkdf2 {
         /// The number of rounds.

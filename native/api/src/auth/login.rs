@@ -20,9 +20,11 @@ use crate::auth::lease_token::LeaseToken;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::Mutex;
 use queue::{HASHING, Permit};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Caller, Password};
 use raftwerk_node::eviction::evict_oldest;
 use raftwerk_wire::access::AccessError;
+use raftwerk_wire::problem::ErrorKind;
 use secrets::Purpose;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -351,8 +353,16 @@ pub(crate) fn has_changed_password(access: &Access, caller: &Caller) -> bool {
 /// Hashes a new password.
 ///
 /// # Errors
-/// The hashing queue is full.
-pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError> {
+/// The password is too long, or the hashing queue is full.
+pub(crate) async fn hash_password(text: String) -> Result<Password, ApiError> {
+    if text.len() > secrets::MAX_PASSWORD_BYTES {
+        let message = format!(
+            "the password has more than {} bytes, which etcd could not check. Nothing was changed; \
+             choose a shorter one",
+            secrets::MAX_PASSWORD_BYTES
+        );
+        return Err(ApiError::new(ErrorKind::BadChange, message));
+    }
     // Only root sets passwords. Pass no address and no user name, so that this does not wait in the
     // queue of any client that is logging in.
     let permit = HASHING.acquire(None, "").await?;

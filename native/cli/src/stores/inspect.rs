@@ -5,6 +5,7 @@ use crate::client::backup_file::{BackupFile, Kind};
 use anyhow::anyhow;
 use clap::Args;
 use raftwerk_disk::inspect::{self, Inspection, MembersRecord, Replica, SharedWal, Snapshot};
+use raftwerk_node::access::{Access, Password};
 use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::metrics::pluralize;
 use raftwerk_wire::ranges::MAIN;
@@ -130,6 +131,16 @@ fn backup(file: &BackupFile) -> Output {
     let created = date(header.created);
     lines.extend(created.iter().map(|date| format!("created {date}")));
     lines.extend(file.warnings());
+    let locked_out = match file.kind {
+        Kind::Etcd { .. } => users_unusable_in_etcd(&access),
+        Kind::Raftwerk(_) => Vec::new(),
+    };
+    lines.extend(locked_out.iter().map(|user| {
+        format!(
+            "warning: etcd cannot read the password of user {user:?}. Before you move to etcd, set it \
+             again with `raftwerk access set-password`, and save a new snapshot"
+        )
+    }));
     lines.push("no damage found".to_string());
     Output::line(
         json!({ "format": format, "cluster": header.cluster, "node": header.node,
@@ -137,9 +148,16 @@ fn backup(file: &BackupFile) -> Output {
             "keys": header.keys, "leases": leases, "users": users, "roles": roles,
             "users_enabled": access.enabled, "omitted_entries": header.omitted_entries,
             "range": header.range, "ranges": header.ranges, "total_keys": header.total_keys(),
-            "created": created }),
+            "created": created, "users_unusable_in_etcd": locked_out }),
         lines.join("\n"),
     )
+}
+
+/// The users whose password is not stored with bcrypt, the only hash that etcd knows.
+fn users_unusable_in_etcd(access: &Access) -> Vec<&String> {
+    let users = access.users.iter();
+    let users = users.filter(|(_, user)| matches!(user.password, Some(Password::Pbkdf2 { .. })));
+    users.map(|(name, _)| name).collect()
 }
 
 /// Formats a recorded Unix time as RFC 3339, which ends with the year 9999.

@@ -5,6 +5,7 @@ use super::{
     run_ok,
 };
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_disk::backup::{Preamble, Reader};
 use raftwerk_kv::MAX_KEY_BYTES;
 use serde_json::Value;
@@ -206,6 +207,45 @@ async fn plain_download_has_users_leases_and_ranges() {
     assert_eq!(download().await.total_keys(), 1);
     run_all(&["range add high m..", "put n 1"]);
     assert_eq!(download().await.total_keys(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn password_that_etcd_cannot_check_is_refused_or_named() {
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader().await;
+    let client = cluster.client(1);
+    let add = |user: &str, password: &str| {
+        serde_json::json!({"do": "add_user", "user": user, "password": password}).to_string()
+    };
+    let too_long = "x".repeat(73);
+    let etcd_add = serde_json::json!({"name": "ada", "password": too_long}).to_string();
+    for (path, body) in [
+        ("/v1/access", add("ada", &too_long)),
+        ("/v3/auth/user/add", etcd_add),
+    ] {
+        let response = client.post(path, &body).await;
+        let text = String::from_utf8_lossy(&response.body);
+        assert!(text.contains("more than 72 bytes"), "{path}: {text}");
+    }
+    post(&cluster, "/v1/access", &add("ada", &"x".repeat(72))).await;
+    // A NUL byte is the only way left to get the PBKDF2 hash that earlier releases stored.
+    post(&cluster, "/v1/access", &add("bob", "a\0b")).await;
+
+    let chunks = client.post("/v3/maintenance/snapshot", "{}").await.body;
+    let chunks = serde_json::Deserializer::from_slice(&chunks).into_iter::<Value>();
+    let blobs = chunks.flat_map(|chunk| {
+        let blob = &chunk.unwrap()["result"]["blob"];
+        BASE64_STANDARD.decode(blob.as_str().unwrap()).unwrap()
+    });
+    let file = cluster.scratch_file();
+    std::fs::write(&file, Vec::from_iter(blobs)).unwrap();
+    let inspected = json(&["inspect", path_str(&file)]);
+    assert_eq!(
+        inspected["users_unusable_in_etcd"],
+        serde_json::json!(["bob"])
+    );
+    let text = run_ok(&["inspect", path_str(&file)]);
+    assert!(text.contains("password of user \"bob\""), "{text}");
 }
 
 #[test]
