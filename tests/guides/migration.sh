@@ -37,14 +37,31 @@ lock_expires() {
   eventually '[[ $(in_raftwerk get lock -w fields) == *"\"Count\" : 0"* ]]'
 }
 
+is_migrated() { compare "$(jq .revision restore.json)" "$(jq .new_revision restore.json)"; }
+
 # What happens between the two migrations.
 work_in_raftwerk() {
   test "$(jq -c '[.written, .leases, .users]' restore.json)" = '[3,2,2]'
   test "$(in_raftwerk member list | wc -l)" = 3
+  # The check must notice each of these changes, and pass again once it is undone.
+  while IFS=, read -r late undo; do
+    in_etcd $late
+    if is_migrated; then false; fi
+    in_etcd $undo
+    is_migrated
+  done <<< 'user revoke-role ada shop,user grant-role ada shop
+    role grant-permission shop read more,role revoke-permission shop more
+    user add eve:secret,user delete eve'
+  # A revoked lease must not live on. Without keys, only the list of leases shows it.
+  local lease
+  lease=$(in_raftwerk lease grant 3600 | cut -d' ' -f2)
+  if is_migrated; then false; fi
+  in_raftwerk lease revoke "$lease"
+  is_migrated
   # The check must fail for an application that was not stopped. The put restores the key count.
   for late in 'del shop/city' 'put shop/late write'; do
     in_etcd $late
-    if compare "$(jq .revision restore.json)" "$(jq .new_revision restore.json)"; then false; fi
+    if is_migrated; then false; fi
   done
   # etcd exits with the status of the signal.
   for name in a b c; do stop_node $name.etcd || test $? = 143; done
