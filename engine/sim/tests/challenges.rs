@@ -129,6 +129,34 @@ fn verdict_is_per_branch_and_setup_is_fixed() {
     assert!(Lesson::resume(file_in("challenges", "stop-four"), &progress, &mut history).is_none());
 }
 
+/// Performs the commands of a script. A bare number lets that many milliseconds pass.
+fn play_script(lesson: &mut Lesson, history: &mut History, script: &str) {
+    for command in script.split("; ") {
+        if let Ok(millis) = command.parse::<u64>() {
+            let until = history.now() + millis * 1_000;
+            while lesson.advance(history, until) == Advance::Played {}
+        } else {
+            let action = Action::parse(command).expect("the command parses");
+            history
+                .act(action, history.now())
+                .expect("the action is valid");
+        }
+    }
+}
+
+#[test]
+fn a_near_miss_ends_with_its_condition() {
+    let (mut lesson, mut history) = begin("shorter-log-wins");
+    for (script, expected) in [
+        ("isolate 1; ask 1 at 1: put x=2; 300", Some(0)),
+        ("ask 1 at 1: put x=3; 300; time-out 2; 200", None),
+    ] {
+        play_script(&mut lesson, &mut history, script);
+        let progress = lesson.view(&history, "en").challenge.unwrap();
+        assert_eq!(progress.near_miss, expected, "{script}");
+    }
+}
+
 /// A near miss is a hint shown when the reader almost reaches a goal. Each attempt is a challenge
 /// ID and a script of commands and pauses in milliseconds. A challenge's first attempt triggers its
 /// first near miss, and so on. `ask 1 at 2: ...` sends a request from client 1 to S2.
@@ -145,6 +173,10 @@ fn every_near_miss_is_reported() {
         (
             "shorter-log-wins",
             "isolate 1; ask 1 at 1: put x=2; 300; time-out 2; 200; heal; 300",
+        ),
+        (
+            "shorter-log-wins",
+            "isolate 1; ask 1 at 1: put x=2; 300; time-out 2; 200",
         ),
         ("lose-majority-entry", "restart 5; time-out 5; 100"),
         (
@@ -163,16 +195,7 @@ fn every_near_miss_is_reported() {
         for (id, script) in attempts.iter().filter(|(id, _)| *id == file.id) {
             let (mut lesson, mut history) = begin(id);
             let start = history.position();
-            // A bare number in the script lets that many milliseconds pass.
-            for command in script.split("; ") {
-                if let Ok(millis) = command.parse::<u64>() {
-                    let until = history.now() + millis * 1_000;
-                    while lesson.advance(&mut history, until) == Advance::Played {}
-                } else {
-                    let action = Action::parse(command).unwrap();
-                    history.act(action, history.now()).unwrap();
-                }
-            }
+            play_script(&mut lesson, &mut history, script);
             assert_eq!(verdict(&mut lesson, &history), None, "{id}: {script}");
             let near_miss = |history: &History| {
                 let progress = lesson.view(history, "en").challenge;

@@ -297,6 +297,29 @@ fn seeking_does_not_change_a_lesson() {
     assert_eq!(history.hash(), headless_hash(file("figure-8")));
 }
 
+/// The earlier version's fork has a step with the ID that answers the main script's question.
+#[test]
+fn an_answer_belongs_to_its_ending() {
+    for (directory, expected) in [("scenarios", 1), ("scenarios/earlier", 0)] {
+        let (mut lesson, mut history) = Lesson::begin(file_in(directory, "figure-8")).unwrap();
+        while lesson.view(&history, "en").question.is_none() {
+            play_to_next_stop(&mut lesson, &mut history);
+        }
+        lesson.choose(&history, 1);
+        let first = lesson.view(&history, "en").question.unwrap();
+        lesson.take_fork(&mut history, "way").unwrap();
+        let mut verdicts = 0;
+        while play_to_next_stop(&mut lesson, &mut history) {
+            if let Some(question) = lesson.view(&history, "en").question {
+                assert_ne!(question.text, first.text);
+                assert_eq!(question.chosen, None);
+                verdicts += usize::from(question.correct.is_some());
+            }
+        }
+        assert_eq!(verdicts, expected, "{directory}");
+    }
+}
+
 /// The Figure 8 lesson offers an alternative continuation, the fork named "way".
 #[test]
 fn alternative_branch_starts_at_its_fork() {
@@ -308,15 +331,9 @@ fn alternative_branch_starts_at_its_fork() {
     assert_eq!(*label, "What if S1 first commits an entry of term 4?");
     lesson.take_fork(&mut history, "way").unwrap();
     assert_ne!(history.branch(), main_branch);
-    // The quiz question is still shown on this branch. The reader picks option 1, but here option 0
-    // is correct.
-    lesson.choose(&history, 1);
     play_to_end(&mut lesson, &mut history);
     let view = lesson.view(&history, "en");
     assert!(view.text.contains("has survived"), "{}", view.text);
-    let question = view.question.expect("the question is still shown");
-    assert_eq!((question.chosen, question.correct), (Some(1), Some(0)));
-    assert!(question.explanation.is_some());
     assert!(
         lesson.take_fork(&mut history, "way").is_err(),
         "a fork can be taken only once"

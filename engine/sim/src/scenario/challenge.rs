@@ -45,7 +45,7 @@ pub struct Challenge {
     pub goals: Vec<Condition>,
     /// A condition that ends the attempt.
     pub fail: Option<Condition>,
-    /// Conditions that come close to a goal. When one becomes true, its text says what is missing.
+    /// Conditions that come close to a goal. While one is true, its text says what is missing.
     #[serde(default)]
     pub near_misses: Vec<Condition>,
     /// Commands that the reader may not use, such as `crash`.
@@ -114,7 +114,7 @@ pub struct ChallengeView {
     pub start: u64,
     /// The number of goals reached.
     pub reached: usize,
-    /// The latest near miss, as an index into [`Challenge::near_misses`].
+    /// The near miss that holds here, as an index into [`Challenge::near_misses`].
     pub near_miss: Option<usize>,
     /// `None` while the attempt is open.
     pub verdict: Option<Verdict>,
@@ -132,8 +132,8 @@ pub(super) struct Attempt {
     trace: Trace,
     /// The position at which each goal was reached.
     goal_positions: Vec<u64>,
-    /// Each near miss, as (position at which it began, index into `Challenge::near_misses`).
-    near_misses: Vec<(u64, usize)>,
+    /// Each position at which the near miss changes, with its index into `Challenge::near_misses`.
+    near_misses: Vec<(u64, Option<usize>)>,
     /// Once this is set, `world` stays at the position at which the attempt ended.
     verdict: Option<Verdict>,
 }
@@ -214,23 +214,19 @@ impl Attempt {
         }
         // A near miss is a condition that comes close to a goal, with a hint for the reader. If
         // several hold, the last in the list is the closest. Record it only when it changes.
-        if let Some(miss) = challenge.near_misses.iter().rposition(holds)
-            && self
-                .near_misses
-                .last()
-                .is_none_or(|(_, previous)| *previous != miss)
-        {
+        let miss = challenge.near_misses.iter().rposition(holds);
+        if miss != self.near_misses.last().and_then(|(_, previous)| *previous) {
             self.near_misses.push((position, miss));
         }
         (position - self.start_position >= MAX_EVENTS).then_some(Verdict::TooLong)
     }
 
-    /// The goals reached, the latest near miss and the verdict, as of this position in the run.
+    /// The goals reached, the near miss and the verdict, as of this position in the run.
     pub fn view(&self, position: u64) -> ChallengeView {
         let near_miss = self.near_misses.iter().rfind(|(at, _)| *at <= position);
         ChallengeView {
             start: self.start_position,
-            near_miss: near_miss.map(|(_, miss)| *miss),
+            near_miss: near_miss.and_then(|(_, miss)| *miss),
             reached: self.goal_positions.partition_point(|at| *at <= position),
             verdict: self
                 .verdict

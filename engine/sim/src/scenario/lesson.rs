@@ -80,6 +80,8 @@ pub struct Lesson {
     /// Whether the playback speed has been computed up to the next caption.
     is_tempo_planned: bool,
     notes_shown: Vec<ShownNote>,
+    /// The number of notes before the last fork that was taken. Their questions no longer apply.
+    notes_before_fork: usize,
     forks: Vec<ForkPoint>,
     /// The alternative branches that were taken: branch and name.
     taken_forks: Vec<(usize, String)>,
@@ -107,6 +109,7 @@ impl Lesson {
             tempo: Tempo::default(),
             is_tempo_planned: true,
             notes_shown: Vec::new(),
+            notes_before_fork: 0,
             forks: Vec::new(),
             taken_forks: Vec::new(),
             status: LessonStatus::Running,
@@ -368,10 +371,9 @@ impl Lesson {
     /// Records the reader's answer to the current question.
     pub fn choose(&mut self, history: &History, choice: usize) {
         let position = history.position();
-        let question =
-            self.notes_shown.iter_mut().rev().find(|shown| {
-                shown.position <= position && matches!(shown.note, Note::Question(..))
-            });
+        let question = self.notes_shown[self.notes_before_fork..]
+            .iter_mut()
+            .rfind(|shown| shown.position <= position && matches!(shown.note, Note::Question(..)));
         if let Some(shown) = question {
             shown.chosen = Some(choice);
         }
@@ -397,6 +399,7 @@ impl Lesson {
         self.tempo.truncate(fork.time);
         self.notes_shown
             .retain(|shown| shown.position <= fork.position);
+        self.notes_before_fork = self.notes_shown.len();
         self.forks
             .retain(|other| other.position <= fork.position && other.name != name);
         self.status = LessonStatus::Running;

@@ -114,6 +114,8 @@ impl Player {
         branch.has_started = false;
         branch.step_ended_at = world.now();
         branch.event_search_start = branch.trace.len();
+        // Another ending may have another answer, so each script grades only its own questions.
+        branch.asked_questions.clear();
         branch.new_lines.clear();
         branch.new_notes.clear();
         branch

@@ -173,7 +173,7 @@ impl Lesson {
     fn question(&self, position: u64, language: &str) -> Option<Question> {
         let render = |text| self.file.render(language, text);
         let mut latest: Option<Question> = None;
-        for shown in self.notes_until(position) {
+        for shown in self.notes_until(position).skip(self.notes_before_fork) {
             match &shown.note {
                 Note::Question(text, choices) => {
                     let choice = shown.chosen.and_then(|chosen| choices.get(chosen));
