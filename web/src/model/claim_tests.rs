@@ -4,12 +4,13 @@
 //! marks, each under the position that it is about. The second pass replays the run on a bare
 //! `World`, and checks facts against the nodes, and predictions and advice by continuing a clone.
 //! `omissions` checks the converse: that the feed explains every surprise. `order` checks that its
-//! rows stand where their facts happened.
+//! rows stand where their facts happened, and `hindsight` that later events have not refuted them.
 
 mod causes;
 mod feed;
 mod future;
 mod headline;
+mod hindsight;
 mod marks;
 mod omissions;
 mod order;
@@ -124,6 +125,7 @@ impl Run {
     fn read_feed(&mut self) {
         order::assert_rows_in_order(self);
         let feed = self.with_sources(statements);
+        hindsight::assert_nothing_is_refuted(self, &feed);
         // Each claim is checked at its own position, so this proves the order of the feed.
         assert!(feed.is_sorted_by(|newer, older| newer.position >= older.position));
         for statement in feed {

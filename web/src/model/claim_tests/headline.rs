@@ -33,6 +33,10 @@ impl Truth {
                 && members.voters.len() == *all
                 && *needed == all / 2 + 1
         };
+        let is_gone = |entry: &EntryView| {
+            self.nodes().any(|node| self.has_ever_had(node, entry))
+                && !running().any(|node| self.has(node, entry))
+        };
         match claim {
             // The simulator knows every node.
             Claim::LeaderUnknown => false,
@@ -206,17 +210,16 @@ impl Truth {
                     && entries
                         .is_some_and(|(own, other)| is_committed(&own) && own.term != other.term)
             }
-            Claim::Replaced { nodes, entry, node } => {
+            Claim::Replaced { nodes, lost, node } => {
                 let has_deleted =
-                    |other: &u64| self.has_ever_had(*other, entry) && !self.has(*other, entry);
-                leaders == [*node] && nodes.iter().all(has_deleted)
+                    |other: &u64| lost.iter().any(|entry| self.has_ever_had(*other, entry));
+                leaders == [*node] && nodes.iter().all(has_deleted) && lost.iter().all(is_gone)
             }
-            Claim::NeverCommitted { entry } => !is_committed(entry),
+            Claim::NeverCommitted { lost } => !lost.iter().any(is_committed),
             Claim::Survived { entry, lost } => {
                 is_committed(entry)
                     && leaders.iter().all(|node| self.has(*node, entry))
-                    && self.nodes().any(|node| self.has_ever_had(node, lost))
-                    && !running().any(|node| self.has(node, lost))
+                    && lost.iter().all(is_gone)
             }
             Claim::Durable { entry } => self.keeps_rules() && is_committed(entry),
             Claim::Deposed { old, node, term } => leads(node, term) && self.has_stepped_down(*old),

@@ -2,7 +2,7 @@
 
 use crate::base::text::t;
 use crate::model::entry::label;
-use crate::model::narration::node_list;
+use crate::model::narration::{join, node_list};
 use crate::model::reading::SentenceKind;
 use raftwerk_wire::view::EntryView;
 
@@ -208,16 +208,16 @@ pub enum Claim {
     },
     Replaced {
         nodes: Vec<u64>,
-        entry: EntryView,
+        lost: Vec<EntryView>,
         node: u64,
     },
     NeverCommitted {
-        entry: EntryView,
+        lost: Vec<EntryView>,
     },
-    /// The write `entry` is committed, and `lost` has been overwritten.
+    /// The write `entry` is committed, and those in `lost` have been overwritten.
     Survived {
         entry: EntryView,
-        lost: EntryView,
+        lost: Vec<EntryView>,
     },
     /// The write is committed, and no rule is broken.
     Durable {
@@ -388,19 +388,43 @@ impl Claim {
             Claim::LogsDiffer {
                 node, term, index, ..
             } => t!("headline.conflict", node, term, index),
-            Claim::Replaced { entry, node, .. } => {
-                t!("headline.overwritten", entry = label(entry), node)
+            Claim::Replaced { lost, node, .. } => {
+                t!(
+                    "headline.overwritten",
+                    lost = labels(lost),
+                    count = lost.len(),
+                    node
+                )
             }
-            Claim::NeverCommitted { entry } => t!("headline.never_committed", entry = label(entry)),
+            Claim::NeverCommitted { lost } => {
+                t!(
+                    "headline.never_committed",
+                    lost = labels(lost),
+                    count = lost.len()
+                )
+            }
             Claim::Survived { entry, lost } => {
                 t!(
                     "headline.survived",
                     entry = label(entry),
-                    lost = label(lost)
+                    lost = labels(lost)
                 )
             }
             Claim::Durable { entry } => t!("headline.durable", entry = label(entry)),
             Claim::Deposed { old, node, term } => t!("headline.deposed", old, node, term),
         }
+    }
+}
+
+/// Names a few writes, or the ends of a longer series, which would not fit in a headline.
+fn labels(writes: &[EntryView]) -> String {
+    match writes {
+        [first, _, _, .., last] => t!("headline.series", first = label(first), last = label(last)),
+        _ => join(
+            writes
+                .iter()
+                .map(|write| label(write).to_string())
+                .collect(),
+        ),
     }
 }

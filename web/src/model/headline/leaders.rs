@@ -6,6 +6,7 @@ use super::{Claim, Description};
 use crate::model::entry;
 use crate::model::foresight::Foresight;
 use raftwerk_wire::view::{EntryView, NodeView};
+use std::collections::BTreeMap;
 
 impl<'a> Situation<'a> {
     /// A write that the leader is about to overwrite on a follower, with that follower and the
@@ -61,15 +62,10 @@ impl<'a> Situation<'a> {
                 .iter()
                 .filter(|view| view.event.term.0 == term);
             let nodes = entry::deleted_by(&entry, truncations);
-            // A client with a session repeats its write at the new leader.
-            let is_repeated = self.writes(leader).any(|write| {
-                write.index >= entry.index && entry::label(write) == entry::label(&entry)
-            });
-            if !nodes.is_empty() && !is_repeated {
-                let details = vec![Claim::NeverCommitted {
-                    entry: entry.clone(),
-                }];
-                return Some((Claim::Replaced { nodes, entry, node }, details));
+            let lost = self.lost_writes(leader, &entry);
+            if !nodes.is_empty() && lost.contains(&entry) {
+                let details = vec![Claim::NeverCommitted { lost: lost.clone() }];
+                return Some((Claim::Replaced { nodes, lost, node }, details));
             }
         }
         if let Some(Disruption { old, .. }) = self.disruption() {
@@ -78,6 +74,30 @@ impl<'a> Situation<'a> {
         // No write was lost, so report only the step-down.
         let old = deposed?;
         Some((Claim::Deposed { old, node, term }, self.down_nodes()))
+    }
+
+    /// An overwritten write and the others that its term has lost, oldest first. A write that a client
+    /// with a session has repeated at `leader` is not lost.
+    fn lost_writes(self, leader: &'a NodeView, overwritten: &EntryView) -> Vec<EntryView> {
+        let is_gone = |write: &&EntryView| {
+            let mut kept = self.running().flat_map(|node| &node.log.entries);
+            write.term == overwritten.term
+                && entry::is_write(write)
+                && !kept.any(|other| (other.index, other.term) == (write.index, write.term))
+        };
+        let others = self.recent.removed.iter().filter(is_gone);
+        let by_index = BTreeMap::from_iter(
+            others
+                .chain([overwritten])
+                .map(|write| (write.index, write)),
+        );
+        let first = by_index.keys().next().copied().unwrap_or(0);
+        let is_repeated = |lost: &EntryView| {
+            self.writes(leader)
+                .any(|write| write.index >= first && entry::label(write) == entry::label(lost))
+        };
+        let lost = by_index.into_values().filter(|write| !is_repeated(write));
+        lost.cloned().collect()
     }
 
     /// Names the running nodes whose link to the leader is broken.
@@ -153,24 +173,15 @@ impl<'a> Situation<'a> {
         let durable = Claim::Durable {
             entry: entry.clone(),
         };
-        // A client with a session repeats its write.
-        let is_repeated = |lost: &EntryView| {
-            let mut pending = self.view.clients.iter().flat_map(|client| &client.current);
-            let mut written = self.writes(leader).map(entry::label);
-            pending.any(|op| op.label == entry::label(lost))
-                || written.any(|label| label == entry::label(lost))
-        };
-        let lost = lost.map(|lost| lost.entry.clone());
-        let Some(lost) = lost.filter(|lost| !is_repeated(lost)) else {
+        let mut lost = lost.map_or(Vec::new(), |lost| self.lost_writes(leader, &lost.entry));
+        // A client with a session may be about to repeat its write.
+        let pending = || self.view.clients.iter().flat_map(|client| &client.current);
+        lost.retain(|write| pending().all(|op| op.label != entry::label(write)));
+        if lost.is_empty() {
             details.push(durable);
             return Some((title, details));
-        };
-        let details = vec![
-            durable,
-            Claim::NeverCommitted {
-                entry: lost.clone(),
-            },
-        ];
+        }
+        let details = vec![durable, Claim::NeverCommitted { lost: lost.clone() }];
         Some((Claim::Survived { entry, lost }, details))
     }
 

@@ -6,7 +6,7 @@ use crate::model::nodes::is_cut;
 use raftwerk_core::trace::{ElectionReason, FollowerReason, Kind, Role};
 use raftwerk_core::{NodeId, Term};
 use raftwerk_sim::{Action, Observation, Observed, Obstacle, Op, SplitVote};
-use raftwerk_wire::view::{EventView, OperationView};
+use raftwerk_wire::view::{EntryView, EventView, OperationView};
 use std::collections::BTreeSet;
 
 /// A needless election: `by` timed out, and its term deposed the leader `old`.
@@ -24,6 +24,8 @@ pub(super) struct Recent {
     pub deposed: Option<u64>,
     /// The events since the last election in which nodes deleted conflicting entries.
     pub truncations: Vec<EventView>,
+    /// The uncommitted entries that nodes have removed from their logs, also before the last action.
+    pub removed: Vec<EntryView>,
     pub disruption: Option<Disruption>,
     /// The leader whose silence made the winner of the last election time out.
     pub predecessor: Option<u64>,
@@ -50,6 +52,17 @@ impl Recent {
                 .as_ref()
                 .and_then(|run| run.split_vote.clone()),
             lost_request: lost_request(sources),
+            removed: observations(sources)
+                .flat_map(|seen| match seen.kind {
+                    Observed::LostEntries { committed, .. } => seen
+                        .kind
+                        .lost_entries()
+                        .into_iter()
+                        .skip(committed)
+                        .collect(),
+                    _ => Vec::new(),
+                })
+                .collect(),
             redirect: observations(sources)
                 .rev()
                 .take_while(|seen| seen.position >= since)

@@ -42,7 +42,29 @@ impl<'a> Narrator<'a> {
         kept
     }
 
-    fn has_winner(&self, term: u64) -> bool {
+    /// Whether a campaign that began without a majority in reach has not succeeded after all. A node
+    /// may come back while the requests are in flight.
+    pub(super) fn is_futile(&self, start: &Observation, election: &FailedElection) -> bool {
+        // Without one of Raft's rules, a minority may be enough.
+        if self.broken_rule.is_some() {
+            return false;
+        }
+        let events = self.sources.events.iter();
+        let mut later = events
+            .filter(|view| view.step > start.position && view.event.node.0 == start.node)
+            .map(|view| &view.event);
+        let outcome = later.find_map(|event| match event.kind {
+            Kind::StartedPreVote { .. } => Some(false),
+            Kind::StartedElection { .. } => {
+                Some(election.is_pre_vote && event.term.0 == election.term)
+            }
+            Kind::BecameLeader { .. } => Some(true),
+            _ => None,
+        });
+        outcome != Some(true)
+    }
+
+    pub(super) fn has_winner(&self, term: u64) -> bool {
         let mut events = self.sources.events.iter().map(|view| &view.event);
         events.any(|event| event.term.0 == term && matches!(event.kind, Kind::BecameLeader { .. }))
     }

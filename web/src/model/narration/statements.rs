@@ -56,7 +56,9 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
         items.push((seen.position, Item::Claim(seen.time, claim)));
     }
     for seen in narrator.observations {
-        if let Observed::FutileElection(election) = &seen.kind {
+        if let Observed::FutileElection(election) = &seen.kind
+            && narrator.is_futile(seen, election)
+        {
             let claim = Claim::FutileElection {
                 node: seen.node,
                 election: election.clone(),
@@ -77,7 +79,9 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
         }));
     }
     for seen in narrator.observations {
-        if let Observed::SplitVote(split) = &seen.kind {
+        if let Observed::SplitVote(split) = &seen.kind
+            && !narrator.has_winner(split.term)
+        {
             items.push((
                 seen.position,
                 Item::Claim(seen.time, Claim::SplitVote(split.clone())),

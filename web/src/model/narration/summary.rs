@@ -4,9 +4,9 @@ use super::episodes::{Episode, Topic, campaign};
 use super::{Claim, Line, Sources, Statement, client_name, node_list};
 use crate::base::text::t;
 use crate::model::display::truncate;
-use raftwerk_core::trace::Kind;
+use raftwerk_core::trace::{Event, Kind};
 use raftwerk_sim::{Action, Obstacle};
-use raftwerk_wire::view::EventView;
+use raftwerk_wire::view::{CommandView, EventView};
 use std::collections::BTreeSet;
 
 const MAX_LABEL_CHARS: usize = 40;
@@ -121,6 +121,7 @@ impl Episode {
                 let (nodes, count) = self.nodes(followers);
                 t!("episode.catches_up", nodes, count)
             }
+            (Topic::Membership, Claim::Traced(event)) => new_members(event, sources)?,
             (_, Claim::Election { term, .. }) => {
                 let (nodes, count) = self.nodes(|claim| campaign(claim).map(|(node, _)| node));
                 t!("episode.campaign", nodes, count, term)
@@ -215,4 +216,37 @@ fn step_line(step: &Statement, sources: &Sources) -> Line {
         line.reason = Some(t!("narration.why_no_retry").to_string());
     }
     line
+}
+
+/// Names the voters and the non-members, if the event ends a membership change.
+fn new_members(event: &Event, sources: &Sources) -> Option<String> {
+    let Kind::MembershipCommitted { id } = event.kind else {
+        return None;
+    };
+    let cards = || sources.view.nodes.iter();
+    let nodes = cards().filter_map(|card| card.view.as_ref());
+    let entry = nodes
+        .flat_map(|node| &node.log.entries)
+        .find(|entry| (entry.index, entry.term) == (id.index.0, id.term.0))?;
+    let members = match &entry.command {
+        Some(CommandView::Configuration(members)) if !members.is_joint() => members,
+        _ => return None,
+    };
+    let voters = Vec::from_iter(members.voters.iter().map(|id| id.0));
+    let text = t!(
+        "episode.new_members",
+        nodes = node_list(&voters),
+        count = voters.len()
+    );
+    let ids = cards().map(|card| card.id);
+    let others = Vec::from_iter(ids.filter(|id| !members.contains(raftwerk_core::NodeId(*id))));
+    if others.is_empty() {
+        return Some(text);
+    }
+    let others = t!(
+        "episode.non_members",
+        nodes = node_list(&others),
+        count = others.len()
+    );
+    Some(format!("{text} {others}"))
 }

@@ -616,3 +616,19 @@ fn a_term_that_a_crash_has_lost_gets_a_new_row() {
     };
     assert!(has_row(false) && has_row(true), "{rows:#?}");
 }
+
+#[test]
+fn a_finished_membership_change_names_the_removed_node() {
+    let mut run = Run::new();
+    let node = run.leader();
+    let removed = node % 5 + 1;
+    run.act(SimAction::Reconfigure {
+        node,
+        voters: (1..=5).filter(|id| *id != removed).collect(),
+        learners: Vec::new(),
+    });
+    run.wait(140);
+    let rows = Vec::from_iter(run.rows().into_iter().map(|row| row.text));
+    let expected = format!("as its voters. S{removed} is not in it.");
+    assert!(rows.concat().contains(&expected), "{rows:#?}");
+}
