@@ -241,6 +241,7 @@ impl App {
         crate::pages::learn::decision::guard_double_clicks();
         url_state::watch(link.callback(|()| Msg::UrlChanged));
         host::watch(link.callback(Msg::Host));
+        export::watch_printing(link.clone());
         files::accept(&self.callbacks.file);
         // URL updates are rate-limited. A timer with the same period could fire just too early and
         // then have to wait for another full period, so this timer fires four times as often.

@@ -114,6 +114,7 @@ pub const FIREFOX: Need = program("firefox-esr", &["firefox-esr"]);
 const WEBKIT: Need = program("WebKitWebDriver", &["webkit2gtk-driver"]);
 const XVFB: Need = program("Xvfb", &["xvfb"]);
 const NGINX: Need = Need::Debian(Probe::Path("/usr/sbin/nginx"), &["nginx-light"]);
+const PDFTOTEXT: Need = program("pdftotext", &["poppler-utils"]);
 pub const CURL: Need = program("curl", &["curl"]);
 pub const DIG: Need = program("dig", &["bind9-dnsutils"]);
 pub const DPKG: Need = program("dpkg-deb", &["dpkg"]);
@@ -235,6 +236,7 @@ impl Need {
             "nginx" => NGINX,
             "node" => NODEJS,
             "openssl" => OPENSSL,
+            "pdftotext" => PDFTOTEXT,
             "python3" => PYTHON3,
             "schemathesis" => Need::Python("schemathesis"),
             "script" => SCRIPT,

@@ -1,8 +1,11 @@
 //! Display modes: normal, presentation (`?view=present`) and embed (`?view=embed`).
 
+use crate::base::browser;
 use crate::base::text::t;
+use crate::model::action::Action;
 use crate::model::page::DisplayMode;
 use web_sys::{Location, Url, UrlSearchParams};
+use yew::Callback;
 
 /// The URL parameter that selects the mode.
 pub const PARAMETER: &str = "view";
@@ -65,21 +68,20 @@ pub fn full_ui_url() -> String {
     url_with(None, None).unwrap_or_default()
 }
 
-/// Copies an `<iframe>` snippet for this run to the clipboard, and returns a confirmation. Without
-/// clipboard access, it returns the snippet itself.
-#[must_use]
-pub fn copy_embed_code(lesson: Option<&str>) -> String {
+/// Copies an `<iframe>` snippet for this run to the clipboard, and confirms that in a toast. Without
+/// clipboard access, the toast shows the snippet itself.
+pub fn copy_embed_code(lesson: Option<&str>, dispatch: Callback<Action>) {
     let src = url_with(Some("embed"), lesson).unwrap_or_default();
     let src = src.replace('&', "&amp;").replace('"', "%22");
     let snippet = format!(
         "<iframe src=\"{src}\" title=\"Raft, simulated by Raftwerk\" width=\"100%\" height=\"560\" \
          style=\"border:0\" loading=\"lazy\"></iframe>"
     );
-    match web_sys::window().filter(web_sys::Window::is_secure_context) {
-        Some(window) => {
-            let _ = window.navigator().clipboard().write_text(&snippet);
+    browser::copy(&snippet.clone(), move |is_copied| {
+        dispatch.emit(Action::Toast(if is_copied {
             t!("export.copied").to_string()
-        }
-        None => snippet,
-    }
+        } else {
+            snippet
+        }));
+    });
 }

@@ -3,8 +3,12 @@
 use super::App;
 use crate::app::display_mode;
 use crate::base::text::{UserError, t};
-use crate::model::action::Export;
-use crate::pages::export::{self, MAX_EVENTS};
+use crate::model::action::{Action, Export};
+use crate::model::page::Page;
+use crate::pages::export::{self, MAX_EVENTS, Subject};
+use gloo_events::EventListener;
+use gloo_timers::callback::Timeout;
+use yew::html::Scope;
 use yew::prelude::*;
 
 impl App {
@@ -15,12 +19,7 @@ impl App {
             Export::Text | Export::Json | Export::ShiViz if self.router.shows_ranges => {
                 Err(UserError::new(t!("app.events-need-range")))
             }
-            Export::Svg | Export::Png => export::save_image(
-                format,
-                &self.feed.logs,
-                &self.display_options(),
-                &self.caption(),
-            ),
+            Export::Svg | Export::Png => export::save_image(format, &self.subject()),
             Export::Text | Export::Json | Export::ShiViz => {
                 let events = self.shared.borrow().cluster().recent_events(MAX_EVENTS);
                 // Exported events read the same in every UI language, and name nodes, not replicas.
@@ -28,20 +27,40 @@ impl App {
                     export::save_events(format, &self.feed.replicas.events(events))
                 })
             }
-            Export::Print => match web_sys::window().map(|window| window.print()) {
-                Some(Ok(())) => Ok(()),
-                _ => Err(UserError::new(t!("app.print-failed"))),
-            },
+            Export::Print => {
+                // The `beforeprint` listener reads the app, which is borrowed during this update.
+                let dispatch = self.callbacks.dispatch.clone();
+                let print = move || {
+                    if web_sys::window().is_none_or(|window| window.print().is_err()) {
+                        dispatch.emit(Action::Toast(t!("app.print-failed").to_string()));
+                    }
+                };
+                Timeout::new(0, print).forget();
+                Ok(())
+            }
             Export::Embed => {
-                // This export downloads nothing, so confirm it in a toast.
                 let lesson = self.lesson_view().map(|lesson| lesson.id);
-                let confirmation = display_mode::copy_embed_code(lesson.as_deref());
-                self.show_toast(ctx, confirmation, None);
+                display_mode::copy_embed_code(lesson.as_deref(), self.callbacks.dispatch.clone());
                 Ok(())
             }
         };
         if let Err(err) = outcome {
             self.show_toast(ctx, err.to_string(), None);
+        }
+    }
+
+    /// Whether the page shows a run that may be exported. An export would reveal the cluster behind a
+    /// question of "Be a node".
+    pub(super) fn can_export(&self) -> bool {
+        self.router.page.has_run() && self.router.page != Page::Decision
+    }
+
+    fn subject(&self) -> Subject<'_> {
+        Subject {
+            view: &self.feed.logs,
+            display: self.display_options(),
+            is_live: self.caps().is_live(),
+            caption: self.caption(),
         }
     }
 
@@ -64,4 +83,20 @@ impl App {
             .or_else(|| self.latest_narration().map(|(text, _)| text))
             .unwrap_or_default()
     }
+}
+
+/// Prints a run as its exported image, from Share and from the browser's own menu. The page itself is
+/// laid out for the window, and may hide or scroll its logs.
+pub fn watch_printing(link: Scope<App>) {
+    let Some(window) = web_sys::window() else {
+        return;
+    };
+    // A message would arrive only after the browser has printed.
+    let prepare = move |_: &Event| {
+        if let Some(app) = link.get_component().filter(|app| app.can_export()) {
+            export::print::prepare(&app.subject());
+        }
+    };
+    EventListener::new(&window, "beforeprint", prepare).forget();
+    EventListener::new(&window, "afterprint", |_| export::print::clear()).forget();
 }

@@ -323,8 +323,7 @@ impl App {
         let (link, fits) = self.current_url_state().to_link();
         let driver = &self.shared.borrow().driver;
         let annotation = driver.history().annotation_here().unwrap_or_default();
-        // An export would reveal the cluster behind a question.
-        let has_run = self.router.page.has_run() && self.router.page != Page::Decision;
+        let has_run = self.can_export();
         html! {
             <Share link={fits.then(|| AttrValue::from(link))} annotation={annotation.to_string()}
                 moment={format!("{:.3} s", driver.playhead() / 1e6)} caps={self.caps()}

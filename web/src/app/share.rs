@@ -1,7 +1,7 @@
 //! The Share popover: the link, a note on the current event, and saving and opening files.
 
 use crate::app::files::{self, OpenResult};
-use crate::base::browser::{can_copy, find};
+use crate::base::browser::{self, find};
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::cluster::Capabilities;
@@ -9,7 +9,6 @@ use crate::pages::export::save;
 use crate::source::live::http;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::MAX_ANNOTATION_CHARS;
-use wasm_bindgen_futures::JsFuture;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
 use yew::prelude::*;
 
@@ -91,8 +90,15 @@ fn annotation_field(props: &ShareProps) -> Html {
     let onchange = props.dispatch.reform(|event: Event| {
         Action::Annotate(event.target_unchecked_into::<HtmlTextAreaElement>().value())
     });
+    // Escape removes the field before it can report a change.
+    let save = onchange.clone();
+    let onkeydown = move |event: KeyboardEvent| {
+        if event.key() == "Escape" {
+            save.emit(event.into());
+        }
+    };
     html! {
-        <textarea id="share-remark" rows="2" maxlength={max_length} {onchange}
+        <textarea id="share-remark" rows="2" maxlength={max_length} {onchange} {onkeydown}
             value={props.annotation.clone()} aria-label={t!("share.note")}
             placeholder={t!("share.note-hint")} />
     }
@@ -164,15 +170,11 @@ fn save_recording(dispatch: Callback<Action>) -> Callback<MouseEvent> {
 
 /// Copies a link to the clipboard and reports the result in a toast.
 pub fn copy(link: &str, dispatch: Callback<Action>) {
-    let Some(window) = web_sys::window().filter(|_| can_copy()) else {
-        let text = t!("share.no-clipboard");
-        return dispatch.emit(Action::Toast(text.to_string()));
-    };
-    let copied = JsFuture::from(window.navigator().clipboard().write_text(link));
-    wasm_bindgen_futures::spawn_local(async move {
-        let text = match copied.await {
-            Ok(_) => t!("share.copied"),
-            Err(_) => t!("share.copy-failed"),
+    browser::copy(link, move |is_copied| {
+        let text = match is_copied {
+            true => t!("share.copied"),
+            false if browser::can_copy() => t!("share.copy-failed"),
+            false => t!("share.no-clipboard"),
         };
         dispatch.emit(Action::Toast(text.to_string()));
     });

@@ -2,6 +2,7 @@
 
 use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
+use wasm_bindgen_futures::JsFuture;
 use web_sys::Performance;
 
 /// Milliseconds since the page was opened.
@@ -21,6 +22,15 @@ pub fn real_now() -> f64 {
 #[must_use]
 pub fn can_copy() -> bool {
     web_sys::window().is_some_and(|window| window.is_secure_context())
+}
+
+/// Copies text to the clipboard, and then reports whether the browser has allowed it.
+pub fn copy(text: &str, report: impl FnOnce(bool) + 'static) {
+    let Some(window) = web_sys::window().filter(|_| can_copy()) else {
+        return report(false);
+    };
+    let written = JsFuture::from(window.navigator().clipboard().write_text(text));
+    wasm_bindgen_futures::spawn_local(async move { report(written.await.is_ok()) });
 }
 
 pub fn find(selector: &str) -> Option<web_sys::Element> {

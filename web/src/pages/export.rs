@@ -4,6 +4,7 @@ mod events;
 mod image;
 mod logs;
 mod menu;
+pub mod print;
 pub mod save;
 
 pub use menu::buttons;
@@ -16,17 +17,22 @@ use raftwerk_wire::view::{ClusterView, EventView};
 /// The maximum number of exported events. The newest are kept.
 pub const MAX_EVENTS: usize = 20_000;
 
+/// What an image shows besides the stage, which it copies from the page.
+pub struct Subject<'a> {
+    /// The cluster with its logs.
+    pub view: &'a ClusterView,
+    pub display: DisplayOptions,
+    /// Whether the nodes are real, whose entries have other labels.
+    pub is_live: bool,
+    pub caption: String,
+}
+
 /// Downloads an image of the current state, with a caption above it.
 ///
 /// # Errors
 /// No stage is visible, or the browser blocked the download.
-pub fn save_image(
-    export: Export,
-    view: &ClusterView,
-    display: &DisplayOptions,
-    caption: &str,
-) -> Result<(), UserError> {
-    let captured = image::capture(view, display, caption)
+pub fn save_image(export: Export, subject: &Subject) -> Result<(), UserError> {
+    let captured = image::capture(subject, image::Medium::File)
         .ok_or_else(|| UserError::new(t!("export.no-picture")))?;
     match export {
         Export::Png => save::png("raftwerk.png", captured),

@@ -9,6 +9,8 @@ mod keyboard;
 mod row;
 mod summary;
 
+pub use grid::compacted_through;
+
 use crate::base::browser::real_now;
 use crate::base::palette::term_class;
 use crate::base::text::t;

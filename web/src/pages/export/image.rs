@@ -3,11 +3,9 @@
 //! The stage is copied from the DOM. SVG viewers do not have the page's style sheets, so each
 //! shape's computed style is written out as attributes.
 
-use super::logs;
+use super::{Subject, logs};
 use crate::base::text::escape;
-use crate::model::display::DisplayOptions;
 use crate::widgets::colors::{Colors, theme_colors};
-use raftwerk_wire::view::ClusterView;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, Node, Window};
@@ -27,6 +25,18 @@ const STROKE_PROPERTIES: [&str; 5] = [
     "stroke-opacity",
 ];
 
+/// On paper, a wider stage is scaled down, and older log entries are left out, so that the text stays
+/// legible on A4 and Letter.
+const PAPER_STAGE_WIDTH: f64 = 720.0;
+const PAPER_LOGS_WIDTH: f64 = 960.0;
+
+/// Where an image goes.
+#[derive(Clone, Copy)]
+pub enum Medium {
+    File,
+    Paper,
+}
+
 /// A standalone SVG image.
 pub struct SvgImage {
     /// The SVG source.
@@ -39,15 +49,27 @@ pub struct SvgImage {
 
 /// Captures the stage. Returns `None` if no stage is visible.
 #[must_use]
-pub fn capture(view: &ClusterView, display: &DisplayOptions, caption: &str) -> Option<SvgImage> {
+pub fn capture(subject: &Subject, medium: Medium) -> Option<SvgImage> {
     let window = web_sys::window()?;
     let document = window.document()?;
     let board = document.query_selector(".board").ok()??;
     let stage = board.get_bounding_client_rect();
     let colors = theme_colors(&window, &document)?;
     let mut body = String::new();
-    let mut top = draw_caption(&mut body, caption, stage.width(), &colors.ink);
+    let (scale, max_logs_width) = match medium {
+        Medium::File => (1.0, f64::INFINITY),
+        Medium::Paper => (
+            (PAPER_STAGE_WIDTH / stage.width()).min(1.0),
+            PAPER_LOGS_WIDTH,
+        ),
+    };
+    let stage_width = scale * stage.width();
+    let mut top = draw_caption(&mut body, &subject.caption, stage_width, &colors.ink);
     // Copy the stage's stacked drawings below the caption.
+    let _ = write!(
+        body,
+        r#"<g transform="translate(0 {top:.0}) scale({scale:.3})">"#
+    );
     let drawings = board.query_selector_all(":scope > svg").ok()?;
     for index in 0..drawings.length() {
         let Some(Ok(drawing)) = drawings.item(index).map(JsCast::dyn_into::<Element>) else {
@@ -56,7 +78,7 @@ pub fn capture(view: &ClusterView, display: &DisplayOptions, caption: &str) -> O
         let frame = drawing.get_attribute("viewBox").unwrap_or_default();
         let _ = write!(
             body,
-            r#"<svg y="{top:.0}" width="{:.0}" height="{:.0}" viewBox="{frame}">"#,
+            r#"<svg width="{:.0}" height="{:.0}" viewBox="{frame}">"#,
             stage.width(),
             stage.height()
         );
@@ -67,14 +89,13 @@ pub fn capture(view: &ClusterView, display: &DisplayOptions, caption: &str) -> O
     let clients = document.query_selector_all(".client").ok()?;
     for index in 0..clients.length() {
         if let Some(Ok(element)) = clients.item(index).map(JsCast::dyn_into::<HtmlElement>) {
-            // Where the image's top left corner would be on the screen.
-            let origin = (stage.left(), stage.top() - top);
-            draw_client(&mut body, &element, origin, &colors);
+            draw_client(&mut body, &element, (stage.left(), stage.top()), &colors);
         }
     }
-    top += stage.height() + 12.0;
-    let (logs_width, logs_height) = logs::draw(&mut body, view, display, &colors, top);
-    let width = logs_width.max(stage.width());
+    body.push_str("</g>");
+    top += scale * stage.height() + 12.0;
+    let (logs_width, logs_height) = logs::draw(&mut body, subject, &colors, top, max_logs_width);
+    let width = logs_width.max(stage_width);
     let height = top + logs_height;
     let svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width:.0}\" height=\"{height:.0}\" \

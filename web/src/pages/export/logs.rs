@@ -1,19 +1,24 @@
 //! The logs as SVG, including the columns that are scrolled out of sight.
 
+use super::Subject;
 use crate::base::text::{escape, t};
-use crate::model::display::{DisplayOptions, shorten_label};
+use crate::model::display::truncate;
 use crate::model::entry::{self, CommittedLog, Status};
+use crate::panels::logs::compacted_through;
 use crate::widgets::colors::Colors;
-use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition};
+use raftwerk_wire::view::{EntryView, NodeCondition, NodeView};
 use std::fmt::Write;
 
-const CELL_WIDTH: f64 = 56.0;
+/// All cells widen to fit the longest label.
+const MIN_CELL_WIDTH: f64 = 56.0;
 const CELL_HEIGHT: f64 = 36.0;
 /// The space between cells.
 const GAP: f64 = 8.0;
 const NAMES_WIDTH: f64 = 44.0;
 const RULER_HEIGHT: f64 = 20.0;
-const MAX_LABEL_CHARS: usize = 7;
+const MAX_LABEL_CHARS: usize = 24;
+/// A shortened label has at most this much of its key, which leaves room for the value.
+const MAX_KEY_CHARS: usize = 12;
 /// Only the newest columns are drawn.
 const MAX_COLUMNS: u64 = 60;
 
@@ -23,30 +28,46 @@ const NODE_FONT_SIZE: u32 = 14;
 const LABEL_FONT_SIZE: u32 = 13;
 const TERM_FONT_SIZE: u32 = 10;
 
-/// Draws the logs below `top`. Returns their width and height.
+/// Draws the newest columns that fit in `max_width`, below `top`. Returns their width and height.
 pub fn draw(
     out: &mut String,
-    view: &ClusterView,
-    display: &DisplayOptions,
+    subject: &Subject,
     colors: &Colors,
     top: f64,
+    max_width: f64,
 ) -> (f64, f64) {
+    let view = subject.view;
+    let display = &subject.display;
     let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
-    // The columns run from the lowest log index that any node's view includes to the highest, but
-    // only the newest `MAX_COLUMNS` are drawn.
+    let label = |node: Option<&NodeView>, entry: &EntryView| {
+        let entry = entry::labeled_copy(entry, &view.nodes);
+        let live = node.filter(|_| subject.is_live);
+        match live.and_then(|node| entry::live_label(entry, &node.log.entries)) {
+            Some(label) => shorten(&label),
+            None if entry.kind == "noop" && !display.no_ops => String::new(),
+            None => shorten(entry::label(entry)),
+        }
+    };
+    let width = nodes()
+        .flat_map(|node| node.log.entries.iter().map(move |entry| (node, entry)))
+        .map(|(node, entry)| label_width(&label(Some(node), entry)) + GAP)
+        .fold(MIN_CELL_WIDTH, f64::max);
+    let columns = (((max_width - NAMES_WIDTH) / (width + GAP)) as u64).min(MAX_COLUMNS);
+    // The columns run from the earliest entry or snapshot boundary that any node shows to the last entry.
     let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
     let with_entries = nodes().filter(|node| !node.log.entries.is_empty());
     let first = with_entries
         .map(|node| node.log.first_shown)
+        .chain(nodes().filter_map(compacted_through))
         .min()
         .unwrap_or(1);
-    let first = first.max((last + 1).saturating_sub(MAX_COLUMNS));
-    let x = |index: u64| NAMES_WIDTH + (index - first) as f64 * (CELL_WIDTH + GAP);
+    let first = first.max((last + 1).saturating_sub(columns));
+    let x = |index: u64| NAMES_WIDTH + (index - first) as f64 * (width + GAP);
     // The ruler of log indexes.
     for index in first..=last {
         text(
             out,
-            (x(index) + CELL_WIDTH / 2.0, top + 12.0),
+            (x(index) + width / 2.0, top + 12.0),
             INDEX_FONT_SIZE,
             &colors.soft,
             &index.to_string(),
@@ -69,11 +90,34 @@ pub fn draw(
             &colors.ink,
             &format!("S{}", card.id),
         );
+        if let Some(node) = &card.view
+            && let Some(compacted) = compacted_through(node).filter(|index| *index >= first)
+            && let Some(snapshot) = node.snapshot
+        {
+            let frame = (x(first), y, x(compacted) + width - x(first));
+            let name = t!("inspector.snapshot");
+            cell(
+                out,
+                frame,
+                name,
+                snapshot.last_term,
+                Status::Committed,
+                colors,
+            );
+        }
         for (entry, status) in committed
             .statuses(card, display)
             .filter(|(entry, _)| entry.index >= first)
         {
-            cell(out, (x(entry.index), y), entry, status, colors);
+            let frame = (x(entry.index), y, width);
+            cell(
+                out,
+                frame,
+                &label(card.view.as_ref(), entry),
+                entry.term,
+                status,
+                colors,
+            );
         }
         // Draw a vertical bar just after the node's commitIndex, if that is within the columns
         // shown.
@@ -98,11 +142,40 @@ pub fn draw(
     )
 }
 
+/// Shortens a long label such as `config/staging/port=8080`. It keeps the end of the key, because keys
+/// tend to share their start, and the start of the value.
+fn shorten(label: &str) -> String {
+    let key_chars = label
+        .split_once('=')
+        .map_or(0, |(key, _)| key.chars().count());
+    if label.chars().count() <= MAX_LABEL_CHARS || key_chars <= MAX_KEY_CHARS {
+        return truncate(label, MAX_LABEL_CHARS);
+    }
+    let end = String::from_iter(label.chars().skip(key_chars + 1 - MAX_KEY_CHARS));
+    truncate(&format!("\u{2026}{end}"), MAX_LABEL_CHARS)
+}
+
+/// A generous estimate in pixels, since the viewer chooses the font.
+fn label_width(label: &str) -> f64 {
+    let ems = label.chars().map(|character| match character {
+        'm' | 'w' | 'M' | 'W' | '@' | '%' | '\u{100}'.. => 1.0,
+        'A'..='Z' => 0.72,
+        _ => 0.6,
+    });
+    (ems.sum::<f64>() * f64::from(LABEL_FONT_SIZE)).ceil()
+}
+
 /// Draws one log entry in its term's color. An uncommitted entry is pale with a dashed outline.
-fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status, colors: &Colors) {
-    let width = CELL_WIDTH;
+fn cell(
+    out: &mut String,
+    (x, y, width): (f64, f64, f64),
+    label: &str,
+    term: u64,
+    status: Status,
+    colors: &Colors,
+) {
     let height = CELL_HEIGHT;
-    let (fill, text_on_fill) = colors.for_term(entry.term);
+    let (fill, text_on_fill) = colors.for_term(term);
     let pending = r#" fill-opacity="0.14" stroke-dasharray="5 3""#;
     let (stroke, style, text_color) = match status {
         Status::Committed => (fill, "", text_on_fill),
@@ -118,14 +191,14 @@ fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status,
         (x + width / 2.0, y + 16.0),
         LABEL_FONT_SIZE,
         text_color,
-        &shorten_label(entry::label(entry), MAX_LABEL_CHARS),
+        label,
     );
     text(
         out,
         (x + width / 2.0, y + 29.0),
         TERM_FONT_SIZE,
         text_color,
-        &t!("node.term", term = entry.term),
+        &t!("node.term", term),
     );
 }
 
@@ -142,6 +215,19 @@ fn text(out: &mut String, (x, y): (f64, f64), size: u32, fill: &str, text: &str)
 mod tests {
     use super::*;
     use crate::model::entry::tests::node;
+    use raftwerk_wire::view::ClusterView;
+
+    #[test]
+    fn a_label_keeps_its_value() {
+        for (label, shown) in [
+            ("city=Basel", "city=Basel"),
+            ("config/staging/port=8080", "config/staging/port=8080"),
+            ("config/production/port=8080", "…uction/port=8080"),
+            ("x=0123456789012345678901234", "x=012345678901234567890…"),
+        ] {
+            assert_eq!(shorten(label), shown);
+        }
+    }
 
     #[test]
     fn every_log_has_a_row_with_its_commit_index() {
@@ -153,10 +239,15 @@ mod tests {
         let mut out = String::new();
         draw(
             &mut out,
-            &view,
-            &DisplayOptions::default(),
+            &Subject {
+                view: &view,
+                display: Default::default(),
+                is_live: false,
+                caption: String::new(),
+            },
             &Colors::default(),
             0.0,
+            f64::INFINITY,
         );
         // Four entries, two of them uncommitted (dashed), and two commitIndex bars.
         assert_eq!(out.matches("<rect").count(), 4);

@@ -1,10 +1,15 @@
 //! Exporting images and events, and printing.
 
-use super::helpers::{leader, open_playground, open_playground_with, share, speed_up};
+use super::helpers::{
+    leader, open_playground, open_playground_with, open_tab, put, resize, share, speed_up,
+    wait_for_outcome,
+};
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact, until};
+use fantoccini::wd::{PrintConfiguration, PrintSize};
+use raftwerk_tests::{Browser, FileServer, Viewport, artifact, until};
 use serde_json::{Value, json};
 use std::path::Path;
+use std::process::Command;
 use tempfile::TempDir;
 
 /// Directs the browser's downloads to a new temporary directory.
@@ -80,11 +85,10 @@ async fn image_caption_is_the_remark_or_last_fault() -> Result<()> {
             .contains(&format!("S{follower} crashes."))
     );
     browser.click("#share-open").await?;
-    let remark = "const e = document.getElementById('share-remark'); e.value = 'Four are enough.'; \
-        for (const kind of ['input', 'change']) e.dispatchEvent(new Event(kind, {bubbles: true}))";
-    browser.script(remark).await?;
-    browser.wait_for_text("#remark", "Four are enough.").await?;
+    let field = browser.find("#share-remark").await?;
+    field.send_keys("Four are enough.").await?;
     browser.press("Escape").await?;
+    browser.wait_for_text("#remark", "Four are enough.").await?;
     ensure!(saved(&browser).await?.contains("Four are enough."));
     browser.ensure_no_console_errors().await
 }
@@ -127,26 +131,94 @@ async fn events_export_as_text_json_and_shiviz() -> Result<()> {
     browser.ensure_no_console_errors().await
 }
 
+/// Opens a run in which every log has each of these writes, and pauses it.
+async fn run_with_writes(query: &str, writes: &[(&str, &str)]) -> Result<(Browser, FileServer)> {
+    let (browser, server) = open_playground_with(Viewport::DESKTOP, query).await?;
+    speed_up(&browser).await?;
+    let leader = leader(&browser).await?;
+    for (key, value) in writes {
+        put(&browser, 1, leader, key, value).await?;
+        wait_for_outcome(&browser, value, "ok").await?;
+        let is_everywhere = format!(
+            "return [...document.querySelectorAll('.log-row')].every(row => row.textContent.includes('{value}'))"
+        );
+        browser.wait_for(&is_everywhere).await?;
+    }
+    browser.click("#play").await?;
+    Ok((browser, server))
+}
+
 #[tokio::test]
-async fn print_layout_hides_the_controls() -> Result<()> {
-    // Only a stage with a moved node has `.tools`.
-    let (mut browser, _server) =
-        open_playground_with(Viewport::DESKTOP, "&lesson=figure-7&at=1.250.500").await?;
-    browser.find("#lesson .said").await?;
-    let media =
-        json!({"media": "print", "features": [{"name": "prefers-color-scheme", "value": "dark"}]});
-    browser
-        .devtools("Emulation.setEmulatedMedia", media)
-        .await?;
-    let visible = "return ['.topbar', '.tab-rows', '.pane', 'footer', '.tools', '#lesson-on', '.board', '.log-grid', '.said']\
-        .filter(s => document.querySelector(s).checkVisibility())";
-    let visible = browser.script(visible).await?;
-    ensure!(
-        visible == json!([".board", ".log-grid", ".said"]),
-        "on paper: {visible}"
-    );
-    let background = "return getComputedStyle(document.body).backgroundColor";
-    ensure!(browser.script(background).await? == json!("rgb(255, 255, 255)"));
-    browser.screenshot(&artifact("export-print.png")).await?;
+async fn image_shows_each_entry_in_full() -> Result<()> {
+    let writes = [("city", "Basel"), ("balance", "WWW100")];
+    let (mut browser, _server) = run_with_writes("", &writes).await?;
+    let directory = download_dir(&browser).await?;
+    let svg = download(&browser, directory.path(), "#export-svg", "raftwerk.svg").await?;
+    let svg = json!(String::from_utf8(svg)?);
+    for (key, value) in writes {
+        // In the logs, a label follows its cell's rectangle.
+        let fitting = format!(
+            "const box = document.body.appendChild(document.createElement('div')); box.innerHTML = {svg}; \
+             const count = [...box.querySelectorAll(':scope > svg > g > rect + text')].filter(text => \
+                text.textContent === '{key}={value}' \
+                    && text.getBBox().width < text.previousSibling.getBBox().width).length; \
+             box.remove(); return count"
+        );
+        let fitting = browser.script(&fitting).await?;
+        ensure!(fitting == 5, "{key}={value} fits in {fitting} logs");
+    }
+    browser.ensure_no_console_errors().await
+}
+
+/// Prints the page, and returns the PDF's text. A form feed ends each page.
+async fn printed_text(browser: &Browser, size: PrintSize) -> Result<String> {
+    let options = PrintConfiguration::builder().size(size).build();
+    let options = options.ok().context("invalid paper size")?;
+    let path = artifact("export-print.pdf");
+    std::fs::write(&path, browser.client.print(options).await?)?;
+    let output = Command::new("pdftotext").arg(&path).arg("-").output()?;
+    ensure!(output.status.success(), "{output:?}");
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+#[tokio::test]
+async fn printout_has_all_nine_logs_on_one_page() -> Result<()> {
+    let (mut browser, _server) = run_with_writes("&nodes=9", &[("city", "Basel")]).await?;
+    browser.prefer(&[("prefers-color-scheme", "dark")]).await?;
+    // The space-time diagram hides the logs on the screen.
+    for (width, height, tab) in [
+        (1920, 1000, "node"),
+        (1280, 800, "time"),
+        (844, 390, "node"),
+        (390, 664, "node"),
+    ] {
+        resize(&browser, width, height).await?;
+        open_tab(&browser, tab).await?;
+        for size in [PrintSize::A4, PrintSize::US_LETTER] {
+            let text = printed_text(&browser, size).await?;
+            ensure!(
+                text.matches("no-op").count() >= 9
+                    && text.matches("city=Basel").count() >= 9
+                    && text.matches('\x0c').count() == 1
+                    && !text.contains("Partition"),
+                "{width}x{height}: {text}"
+            );
+        }
+    }
+    let paper = "dispatchEvent(new Event('beforeprint')); \
+        return document.querySelector('#printout rect').getAttribute('fill')";
+    ensure!(browser.script(paper).await? == "#ffffff");
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn a_refused_copy_is_not_confirmed() -> Result<()> {
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    let refuse = "navigator.clipboard.writeText = () => Promise.reject(new Error('denied'))";
+    browser.script(refuse).await?;
+    share(&browser, "#export-embed").await?;
+    browser.wait_for_text(".toast", "<iframe").await?;
+    share(&browser, "#copy-link").await?;
+    browser.wait_for_text(".toast", "Could not copy").await?;
     browser.ensure_no_console_errors().await
 }

@@ -4,6 +4,10 @@ use anyhow::{Context, Result};
 use raftwerk_tests::{Browser, FileServer, Viewport, dist, until};
 use serde_json::json;
 
+/// A script that returns once the browser has painted a frame.
+pub const NEXT_PAINT: &str =
+    "return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
+
 /// Opens the playground with a fixed seed.
 pub async fn open_playground(viewport: Viewport) -> Result<(Browser, FileServer)> {
     open_playground_with(viewport, "").await
@@ -47,6 +51,24 @@ pub async fn open_tab(browser: &Browser, name: &str) -> Result<()> {
          (tab ?? document.getElementById('tab-more'))?.click()"
     );
     browser.wait_for(&script).await.map(drop)
+}
+
+/// Resizes the window, and waits until the browser has painted it.
+pub async fn resize(browser: &Browser, width: u32, height: u32) -> Result<()> {
+    let mobile = width < 500;
+    browser
+        .resize(Viewport {
+            width,
+            height,
+            mobile,
+        })
+        .await?;
+    browser.script(NEXT_PAINT).await.map(drop)
+}
+
+/// Reloads the page, and waits until the old one is gone.
+pub async fn reload(browser: &Browser) -> Result<()> {
+    Ok(browser.client.refresh().await?)
 }
 
 /// Selects a language in Settings.

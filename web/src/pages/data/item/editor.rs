@@ -221,11 +221,17 @@ fn LineNumbers(props: &LineNumbersProps) -> Html {
 /// Buttons that copy or download the stored value, regardless of its display format.
 pub fn export_buttons(entry: &Rc<Entry>, dispatch: &Callback<Action>) -> Html {
     let shared = entry.clone();
-    let copy = dispatch.reform(move |_| {
-        if let Some((window, text)) = web_sys::window().zip(text_of(&shared)) {
-            let _ = window.navigator().clipboard().write_text(text);
-        }
-        Action::Toast(t!("data.copied").to_string())
+    let report = dispatch.reform(|is_copied| {
+        Action::Toast(String::from(if is_copied {
+            t!("data.copied")
+        } else {
+            t!("share.value-not-copied")
+        }))
+    });
+    let copy = Callback::from(move |_| {
+        let report = report.clone();
+        let text = text_of(&shared).unwrap_or_default();
+        crate::base::browser::copy(text, move |is_copied| report.emit(is_copied));
     });
     let shared = entry.clone();
     let dispatch = dispatch.clone();
