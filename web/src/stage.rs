@@ -181,6 +181,8 @@ pub struct Stage {
     bar: NodeRef,
     /// The board's width and height in CSS pixels.
     size: (f64, f64),
+    /// The node whose Restart button was pressed last, and when.
+    last_restart: Option<(u64, f64)>,
     /// CSS pixels per unit of the drawing.
     scale: f64,
     /// The sides of a network partition. Empty if there is no partition.
@@ -220,6 +222,7 @@ impl Component for Stage {
             trail: NodeRef::default(),
             bar: NodeRef::default(),
             size: (600.0, 480.0),
+            last_restart: None,
             scale: 1.0,
             islands: Vec::new(),
             contents: Contents::default(),

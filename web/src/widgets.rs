@@ -2,6 +2,7 @@
 
 pub mod cell;
 pub mod colors;
+pub mod dropdown;
 pub mod expandable;
 pub mod lanes;
 pub mod panes;

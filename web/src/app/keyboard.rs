@@ -24,6 +24,10 @@ impl App {
             return false;
         }
         let name = dom::name(&event.key(), event.shift_key());
+        // A presentation remote sends Page Up and Page Down wherever the focus is.
+        if dom::targets_text_field(event) && !matches!(&*name, "Escape" | "PageUp" | "PageDown") {
+            return false;
+        }
         // On pages that show no cluster diagram, only Escape is a shortcut.
         if (self.console.shows_data || self.console.shows_metrics || !self.router.page.has_run())
             && name != "Escape"

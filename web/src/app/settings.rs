@@ -3,10 +3,11 @@
 use crate::base::text::{LANGUAGES, t};
 use crate::model::action::{Action, Theme};
 use crate::model::setup::preset;
+use crate::widgets::dropdown;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_core::Switches;
 use std::ops::RangeInclusive;
-use web_sys::{HtmlInputElement, HtmlSelectElement};
+use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
 /// The maximum number of clients in the settings.
@@ -150,32 +151,17 @@ fn theme_buttons(props: &SettingsProps) -> Html {
     }
 }
 
-/// The offered values plus the current one, which a lesson or file may have set to something else.
-fn with_current(offered: impl IntoIterator<Item = u64>, current: Option<u64>) -> Vec<u64> {
-    let mut all = Vec::from_iter(offered.into_iter().chain(current));
-    all.sort_unstable();
-    all.dedup();
-    all
-}
-
-/// A drop-down for a count. `to_action` builds the action that restarts the run with the chosen
-/// count.
-fn count_select(
+/// A dropdown for a count. `to_action` builds the action that restarts the run with the chosen count.
+fn count_dropdown(
     props: &SettingsProps,
-    id: &'static str,
+    (id, label): (&str, &str),
     range: RangeInclusive<u64>,
     current: u64,
     to_action: impl Fn(u64) -> Action + 'static,
 ) -> Html {
-    let onchange = props.dispatch.reform(move |event: Event| {
-        let select = event.target_unchecked_into::<HtmlSelectElement>();
-        to_action(select.value().parse().unwrap_or(current))
-    });
-    let option = |n: u64| {
-        html! { <option value={n.to_string()} selected={n == current}>{ n }</option> }
-    };
-    let numbers = with_current(range, Some(current));
-    html! { <select {id} {onchange}>{ for numbers.into_iter().map(option) }</select> }
+    let option = |count: u64| (count, count.to_string());
+    let on_change = props.dispatch.reform(to_action);
+    dropdown::numbers(id, label, range.map(option), option(current), &on_change)
 }
 
 /// The node count, client count and seed. Each change starts a new run.
@@ -204,12 +190,10 @@ fn run_section(props: &SettingsProps, parameters: RunParameters) -> Html {
     html! { <>
         <h2>{ t!("settings.run") }</h2>
         <div class="fields">
-            <label><span>{ t!("settings.nodes") }</span>
-                { count_select(props, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
-                    move |nodes| Action::NewRun { nodes, seed, clients }) }</label>
-            <label><span>{ t!("panel.clients") }</span>
-                { count_select(props, "set-clients", 1..=MAX_CLIENTS, clients,
-                    move |clients| Action::NewRun { nodes, seed, clients }) }</label>
+            { count_dropdown(props, ("set-nodes", t!("settings.nodes")), 1..=raftwerk_sim::MAX_NODES, nodes,
+                move |nodes| Action::NewRun { nodes, seed, clients }) }
+            { count_dropdown(props, ("set-clients", t!("panel.clients")), 1..=MAX_CLIENTS, clients,
+                move |clients| Action::NewRun { nodes, seed, clients }) }
             <label><span>{ "Seed" }</span>
                 <input id="set-seed" class="mono" value={format!("{seed:X}")} onchange={on_seed_change}
                     spellcheck="false" autocapitalize="off" autocorrect="off" autocomplete="off" size="8" /></label>
@@ -249,19 +233,18 @@ fn rules(props: &SettingsProps, current: Switches) -> Html {
 
 /// The number of voters that the leader maintains automatically, if any.
 fn autopilot(props: &SettingsProps, current: Option<u64>) -> Html {
-    let onchange = props.dispatch.reform(|event: Event| {
-        let select = event.target_unchecked_into::<HtmlSelectElement>();
-        Action::SetAutopilot(select.value().parse().ok())
-    });
+    const OFF: u64 = 0;
+    let option = |voters: u64| match voters {
+        OFF => (OFF, t!("settings.off").to_string()),
+        _ => (voters, voters.to_string()),
+    };
+    let offered = [OFF].into_iter().chain(VOTERS).map(option);
+    let on_change = props
+        .dispatch
+        .reform(|voters| Action::SetAutopilot((voters != OFF).then_some(voters)));
     html! { <>
         <h2>{ "Autopilot" }</h2>
-        <label><span>{ t!("settings.voters") }</span>
-            <select id="set-autopilot" {onchange}>
-                <option value="off" selected={current.is_none()}>{ t!("settings.off") }</option>
-                { for with_current(VOTERS, current).into_iter().map(|voters| html! {
-                    <option value={voters.to_string()} selected={current == Some(voters)}>
-                        { voters }</option> }) }
-            </select></label>
+        { dropdown::numbers("set-autopilot", t!("settings.voters"), offered, option(current.unwrap_or(OFF)), &on_change) }
         <p class="soft">
             { t!("settings.autopilot-hint") }
         </p>

@@ -10,13 +10,13 @@ use crate::base::text::{sentence, t};
 use crate::model::action::{Action, Selection};
 use crate::panels::panel::PanelProps;
 use crate::source::live;
+use crate::widgets::dropdown::Dropdown;
 use raftwerk_core::trace::{Cause, Kind, Timer};
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::recording::{EventPriority, priority};
 use raftwerk_wire::view::EventView;
 use std::mem::discriminant;
-use web_sys::HtmlSelectElement;
 use yew::prelude::*;
 
 const MAX_LINES: usize = 160;
@@ -48,10 +48,7 @@ pub fn Events(props: &PanelProps) -> Html {
     let show_routine = use_state(|| false);
     let on_node_change = {
         let node_filter = node_filter.clone();
-        Callback::from(move |event: yew::Event| {
-            let select = event.target_unchecked_into::<HtmlSelectElement>();
-            node_filter.set(select.value().parse().ok());
-        })
+        Callback::from(move |node: String| node_filter.set(node.parse().ok()))
     };
     let on_routine_change = {
         let show_routine = show_routine.clone();
@@ -77,13 +74,8 @@ pub fn Events(props: &PanelProps) -> Html {
             <h2 class="visually-hidden">{ t!("events.events") }</h2>
             <div class="head">
                 <label>{ t!("events.node") }{ " " }
-                    <select id="events-node" onchange={on_node_change}>
-                        <option value="" selected={node_filter.is_none()}>{ t!("events.all") }</option>
-                        { for props.view.nodes.iter().map(|card| html! {
-                            <option value={card.id.to_string()} selected={node_filter == Some(card.id)}>
-                                { format!("S{}", card.id) }</option>
-                        }) }
-                    </select>
+                    <Dropdown id="events-node" options={props.node_options(t!("events.all"))} on_change={on_node_change}
+                        current={node_filter.map(|id| id.to_string()).unwrap_or_default()} />
                 </label>
                 <label class="check">
                     <input type="checkbox" id="events-routine" checked={*show_routine} onchange={on_routine_change} />

@@ -11,23 +11,21 @@ use crate::base::handle::Handle;
 use crate::base::text::{UserError, t};
 use crate::model::action::{Action, Selection};
 use crate::panels::panel::PanelProps;
+use crate::widgets::dropdown::Dropdown;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
-use web_sys::{HtmlInputElement, HtmlSelectElement};
+use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
-/// The form's inputs. They are uncontrolled, and are read on submit.
+/// The form's text fields. They are uncontrolled, and are read on submit.
 #[derive(Clone, Default, PartialEq)]
 struct Form {
-    client: NodeRef,
-    node: NodeRef,
     key: NodeRef,
     value: NodeRef,
     expect: NodeRef,
-    read: NodeRef,
     draft: Handle<Draft>,
 }
 
@@ -53,12 +51,15 @@ impl Default for Draft {
     }
 }
 
-/// The selected operation and client, with their change handlers.
+/// The values of the dropdowns.
+#[derive(Clone)]
 struct Selectors {
     op: UseStateHandle<String>,
-    on_op_change: Callback<yew::Event>,
+    on_op_change: Callback<String>,
     client: UseStateHandle<u64>,
-    on_client_change: Callback<yew::Event>,
+    on_client_change: Callback<String>,
+    node: UseStateHandle<Option<u64>>,
+    read_mode: UseStateHandle<ReadMode>,
 }
 
 impl Selectors {
@@ -68,17 +69,23 @@ impl Selectors {
         let chosen = all().find(|id| *id == *self.client);
         chosen.or_else(|| all().next()).unwrap_or(*self.client)
     }
+
+    /// The selected node, if the current run has it.
+    fn node(&self, view: &ClusterView) -> Option<u64> {
+        (*self.node).filter(|id| view.nodes.iter().any(|card| card.id == *id))
+    }
 }
 
 #[hook]
 fn use_selectors(selection: Selection, draft: &Handle<Draft>) -> Selectors {
     let op = use_state(|| draft.borrow().op.clone());
     let client = use_state(|| draft.borrow().client);
+    let node = use_state(|| None);
+    let read_mode = use_state(ReadMode::default);
     let on_op_change = {
         let draft = draft.clone();
         let op = op.clone();
-        Callback::from(move |event: yew::Event| {
-            let chosen = event.target_unchecked_into::<HtmlSelectElement>().value();
+        Callback::from(move |chosen: String| {
             draft.borrow_mut().op.clone_from(&chosen);
             op.set(chosen);
         })
@@ -86,8 +93,7 @@ fn use_selectors(selection: Selection, draft: &Handle<Draft>) -> Selectors {
     let on_client_change = {
         let draft = draft.clone();
         let client = client.clone();
-        Callback::from(move |event: yew::Event| {
-            let chosen = event.target_unchecked_into::<HtmlSelectElement>().value();
+        Callback::from(move |chosen: String| {
             let chosen = chosen.parse().unwrap_or(1);
             draft.borrow_mut().client = chosen;
             client.set(chosen);
@@ -107,6 +113,8 @@ fn use_selectors(selection: Selection, draft: &Handle<Draft>) -> Selectors {
         on_op_change,
         client,
         on_client_change,
+        node,
+        read_mode,
     }
 }
 
@@ -158,7 +166,7 @@ pub fn KvPanel(props: &PanelProps) -> Html {
     html! {
         <section class="kv panel" aria-label={t!("panel.clients")}>
             <form {onsubmit} {oninput} autocomplete="off">
-                { selectors(props, &form, &selected) }
+                { selectors(props, &selected) }
                 { text_fields(&form, op) }
                 <div class="send">
                     <button id="kv-send" class="primary" type="submit" disabled={is_busy || props.past}>
@@ -186,14 +194,13 @@ fn submit(
     error: &UseStateHandle<Option<String>>,
 ) -> Callback<SubmitEvent> {
     let form = form.clone();
-    let op = selected.op.clone();
+    let selected = selected.clone();
     let error = error.clone();
     let dispatch = props.dispatch.clone();
     let view = props.view.clone();
-    let client = selected.client(&view);
     Callback::from(move |event: SubmitEvent| {
         event.prevent_default();
-        match parse_form(&form, &op, client, &view) {
+        match parse_form(&form, &selected, &view) {
             Ok(action) => {
                 error.set(None);
                 dispatch.emit(Action::Intervene(action));
@@ -206,24 +213,29 @@ fn submit(
 }
 
 /// The dropdowns for client, operation, node and read mode. Class `cN` spans N grid columns.
-fn selectors(props: &PanelProps, form: &Form, selected: &Selectors) -> Html {
+fn selectors(props: &PanelProps, selected: &Selectors) -> Html {
     let op = selected.op.as_str();
-    let client = selected.client(&props.view);
-    let clients = props.view.clients.iter().map(|other| {
-        html! {
-            <option value={other.id.to_string()} selected={other.id == client}>
-                { format!("{} {}", t!("client.name"), other.id) }</option>
-        }
-    });
-    let nodes = props.view.nodes.iter().map(|card| {
-        html! { <option value={card.id.to_string()}>{ format!("S{}", card.id) }</option> }
-    });
-    let ops = [
+    let clients = Vec::from_iter(props.view.clients.iter().map(|client| {
+        let id = client.id;
+        (id.to_string(), format!("{} {id}", t!("client.name")))
+    }));
+    let options = |all: &[(&str, &str)]| {
+        let owned = all.iter();
+        Vec::from_iter(owned.map(|(value, label)| (value.to_string(), label.to_string())))
+    };
+    let ops = options(&[
         ("put", "put"),
         ("get", "get"),
         ("delete", "delete"),
         ("cas", t!("kv.cas")),
-    ];
+    ]);
+    let read_modes = options(&[
+        ("leader", t!("kv.leader")),
+        ("follower", t!("kv.follower")),
+        ("quorum", t!("kv.quorum")),
+        ("lease", "lease"),
+        ("stale", t!("kv.stale")),
+    ]);
     let shortcuts = [
         (t!("kv.write"), Shortcut::Write),
         (t!("kv.read"), Shortcut::Read),
@@ -231,34 +243,26 @@ fn selectors(props: &PanelProps, form: &Form, selected: &Selectors) -> Html {
     let shortcuts = shortcuts
         .map(|(label, key)| shortcuts::tooltip(label, key))
         .join(", ");
+    let node = selected.node.clone();
+    let on_node_change = Callback::from(move |id: String| node.set(id.parse().ok()));
+    let read_mode = selected.read_mode.clone();
+    let on_mode_change = Callback::from(move |name: String| {
+        read_mode.set(ReadMode::parse(&name).unwrap_or_default());
+    });
     html! { <>
         <label class="c2">{ "Client" }
-            <select id="kv-client" ref={form.client.clone()} onchange={selected.on_client_change.clone()}>
-                { for clients }
-            </select>
+            <Dropdown id="kv-client" options={clients} current={selected.client(&props.view).to_string()} on_change={&selected.on_client_change} />
         </label>
         <label class="c4">{ "Operation" }
-            <select id="kv-op" onchange={selected.on_op_change.clone()} title={shortcuts}>
-                { for ops.iter().map(|(value, name)| html! {
-                    <option value={*value} selected={*value == op}>{ *name }</option>
-                }) }
-            </select>
+            <Dropdown id="kv-op" options={ops} current={op.to_string()} on_change={&selected.on_op_change} title={shortcuts} />
         </label>
         <label class="c2">{ t!("kv.node") }
-            <select id="kv-node" ref={form.node.clone()} title={t!("kv.node-hint")}>
-                <option value="" selected={true}>{ t!("kv.leader") }</option>
-                { for nodes }
-            </select>
+            <Dropdown id="kv-node" options={props.node_options(t!("kv.leader"))} on_change={on_node_change} title={t!("kv.node-hint")}
+                current={selected.node(&props.view).map(|id| id.to_string()).unwrap_or_default()} />
         </label>
         <label class="c2" hidden={op != "get"}>{ t!("kv.read") }
-            <select id="kv-read" ref={form.read.clone()}
-                title={shortcuts::tooltip(t!("kv.read-mode"), Shortcut::ReadMode)}>
-                <option value="leader" selected={true}>{ t!("kv.leader") }</option>
-                <option value="follower">{ t!("kv.follower") }</option>
-                <option value="quorum">{ t!("kv.quorum") }</option>
-                <option value="lease">{ "lease" }</option>
-                <option value="stale">{ t!("kv.stale") }</option>
-            </select>
+            <Dropdown id="kv-read" options={read_modes} current={selected.read_mode.name()} on_change={on_mode_change}
+                title={shortcuts::tooltip(t!("kv.read-mode"), Shortcut::ReadMode)} />
         </label>
     </> }
 }
@@ -312,21 +316,16 @@ fn save_draft(form: &Form) {
 /// Builds and validates a request from the form.
 fn parse_form(
     form: &Form,
-    op: &str,
-    client: u64,
+    selected: &Selectors,
     view: &ClusterView,
 ) -> Result<SimAction, UserError> {
-    let choice = |field: &NodeRef| {
-        field
-            .cast::<HtmlSelectElement>()
-            .map_or_else(String::new, |select| select.value())
-    };
+    let client = selected.client(view);
     let key = text(&form.key);
     let value = text(&form.value);
     let expect = Some(text(&form.expect)).filter(|text| !text.is_empty());
-    let op = match op {
+    let op = match selected.op.as_str() {
         "get" => {
-            let mode = ReadMode::parse(&choice(&form.read)).unwrap_or_default();
+            let mode = *selected.read_mode;
             Op::Get { key, mode }
         }
         "delete" => Op::Delete { key },
@@ -334,8 +333,7 @@ fn parse_form(
         _ => Op::Put { key, value },
     };
     crate::model::request::validate(&op).map_err(UserError::new)?;
-    let node = choice(&form.node).parse().ok();
-    let node = node.or_else(|| default_node(view, client));
+    let node = selected.node(view).or_else(|| default_node(view, client));
     let node = node.ok_or_else(|| UserError::new(t!("kv.no-node")))?;
     Ok(SimAction::Request { client, node, op })
 }

@@ -80,6 +80,15 @@ impl PartialEq for PanelProps {
 }
 
 impl PanelProps {
+    /// The options of a dropdown that selects a node. The first has an empty value and the label `none`.
+    #[must_use]
+    pub fn node_options(&self, none: &str) -> Vec<(String, String)> {
+        let nodes = self.view.nodes.iter();
+        let nodes = nodes.map(|card| (card.id.to_string(), format!("S{}", card.id)));
+        let first = (String::new(), none.to_string());
+        [first].into_iter().chain(nodes).collect()
+    }
+
     /// Finds a node by ID.
     #[must_use]
     pub fn card(&self, id: u64) -> Option<&NodeCard> {

@@ -4,7 +4,6 @@
 //! Each group is a component that re-renders only when its settings change. An open dropdown or a
 //! half-typed number therefore survives playback.
 
-mod choice;
 mod links;
 mod members;
 mod timeouts;

@@ -34,6 +34,7 @@ use crate::model::speed::{FASTEST, SLOWEST};
 use raftwerk_sim::scenario::Advance;
 use raftwerk_sim::{Action as SimAction, History, Simulation, Timeline, TimelineMarker};
 use raftwerk_wire::view::ClusterView;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// The parts of playback that depend on the kind of simulation. Times are in microseconds.
@@ -113,6 +114,8 @@ pub struct Driver<M: Model = Group> {
     step_wait_ms: f64,
     /// `None` if no feed narrates the run, as in the story.
     reader: Option<Reader>,
+    /// The position at which the user switched away from each branch, by ID.
+    left_at: BTreeMap<usize, u64>,
     view: Rc<ClusterView>,
     /// Maps replica IDs to nodes if this is the run of one range.
     pub replicas: Replicas,
@@ -134,6 +137,7 @@ impl<M: Model> Driver<M> {
             reduced_motion: false,
             step_wait_ms: 0.0,
             reader: None,
+            left_at: BTreeMap::new(),
             replicas: Replicas::default(),
             view: Rc::default(),
         };

@@ -6,12 +6,13 @@ use crate::model::action::{Action, FaultSupport, LessonCommand, Selection};
 use crate::model::headline::Suggestion;
 use crate::model::request::ANY_NODE;
 use crate::model::{lessons, nodes, partition};
+use crate::widgets::dropdown::Dropdown;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
-use web_sys::{HtmlInputElement, HtmlSelectElement};
+use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
 /// The widest that a field grows, in characters.
@@ -128,17 +129,15 @@ impl Stage {
 
 /// Chooses how Read reads. The default mode shows only an arrow.
 fn read_mode_menu(ctx: &Context<Stage>, current: ReadMode) -> Html {
-    let onchange = ctx.link().batch_callback(|event: Event| {
-        let name = event.target_unchecked_into::<HtmlSelectElement>().value();
-        ReadMode::parse(&name).map(Msg::ReadMode)
-    });
-    let option = |mode: ReadMode| html! { <option value={mode.name()} selected={mode == current}>{ mode.name() }</option> };
+    let on_change = ctx
+        .link()
+        .batch_callback(|name: String| ReadMode::parse(&name).map(Msg::ReadMode));
+    let options = ReadMode::ALL.map(|mode| (mode.name().to_string(), mode.name().to_string()));
     html! {
         <span class="read-mode">
             if current != ReadMode::default() { <span aria-hidden="true">{ current.name() }</span> }
-            <select id="kv-read" aria-label={t!("kv.read-mode")} title={shortcuts::tooltip(t!("kv.read-mode"), Shortcut::ReadMode)} {onchange}>
-                { for ReadMode::ALL.map(option) }
-            </select>
+            <Dropdown id="kv-read" options={options.to_vec()} current={current.name()} {on_change}
+                name={t!("kv.read-mode")} title={shortcuts::tooltip(t!("kv.read-mode"), Shortcut::ReadMode)} />
         </span>
     }
 }

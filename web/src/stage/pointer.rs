@@ -3,6 +3,7 @@
 use super::gesture::{self, DragMode, Outcome};
 use super::menus::{self, Target};
 use super::{Msg, Stage};
+use crate::base::browser::real_now;
 use crate::model::action::{Action, Selection};
 use crate::model::partition;
 use gloo_timers::callback::Timeout;
@@ -101,8 +102,10 @@ impl Stage {
         let dispatch = &ctx.props().dispatch;
         match self.gesture.end(&self.geometry) {
             Outcome::Nothing => false,
+            Outcome::Click(Target::Restart(id)) if self.has_just_restarted(id) => false,
             // `picked` is set while the user is choosing the nodes for one side of a partition.
             Outcome::Click(Target::Restart(id)) if props.picked.is_none() => {
+                self.last_restart = Some((id, real_now()));
                 super::press(props, vec![Action::Intervene(SimAction::Restart(id))]);
                 false
             }
@@ -185,6 +188,7 @@ impl Stage {
         let props = ctx.props();
         let actions = match gesture::target_of(event.target()) {
             _ if props.picked.is_some() || props.tap_crashes => return false,
+            Target::Node(id) if self.has_just_restarted(id) => Vec::new(),
             Target::Node(id) => vec![Action::Intervene(menus::crash_or_restart(&props.view, id))],
             Target::Link(from, to) => menus::toggle_link(&props.view, from, to),
             Target::Message(id) if props.caps.message_faults => {
@@ -197,6 +201,13 @@ impl Stage {
             props.dispatch.emit(action);
         }
         true
+    }
+
+    /// Whether a click on this node is the second half of a double click on its Restart button.
+    fn has_just_restarted(&self, id: u64) -> bool {
+        const DOUBLE_CLICK_MS: f64 = 500.0;
+        self.last_restart
+            .is_some_and(|(node, at)| node == id && real_now() - at < DOUBLE_CLICK_MS)
     }
 
     /// Enter activates the focused node, unless something else is selected. Other keys close the menu.

@@ -4,10 +4,11 @@ use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::cluster::EventPosition;
 use crate::model::speed::{FASTEST, SLOWEST, rate};
+use crate::widgets::dropdown::Dropdown;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::BranchInfo;
 use std::rc::Rc;
-use web_sys::{HtmlInputElement, HtmlSelectElement};
+use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
 // The SVG paths of the seek buttons' icons.
@@ -15,6 +16,7 @@ const START: &str = "M6 5V19H8.5V5ZM19 5V19L9.5 12Z";
 const BACK: &str = "M16 5V19L7 12Z";
 const FORWARD: &str = "M8 5V19L17 12Z";
 const END: &str = "M5 5V19L14.5 12ZM15.5 5V19H18V5Z";
+const BRANCH: &str = "M3 16H21M7 16C12 16 11 8 16 8H21";
 
 /// The labels of the Start, Play and End buttons. Play reads "Pause" during playback.
 pub struct Labels {
@@ -105,8 +107,8 @@ pub struct SpeedMenuProps {
     pub dispatch: Callback<Action>,
 }
 
-/// The clock, and a speed button that opens the remaining playback controls. While playback waits
-/// for the reader, a button says so and ends the wait.
+/// The branches, the clock, and a speed button that opens the remaining playback controls. While
+/// playback waits for the reader, a button says so and ends the wait.
 #[function_component]
 pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
     let dispatch = &props.dispatch;
@@ -132,7 +134,9 @@ pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
     let shortcuts = shortcuts
         .map(|(text, key)| shortcuts::tooltip(text, key))
         .join(", ");
-    html! { <div class="pace">
+    html! { <>
+    if props.branches.len() > 1 { { branches(props) } }
+    <div class="pace">
         <span class="skip" ref={&props.skip} title={t!("time.quiet")}>{ "\u{00bb}" }</span>
         <output class="clock" title={t!("time.clock")} ref={&props.clock} aria-live="off" />
         <details id="speed-menu">
@@ -151,41 +155,42 @@ pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
                     <span id="position" class="soft" data-position={position.to_string()} data-end={end.to_string()}>
                         { t!("time.position", position, end) }</span>
                 </div>
-                if props.branches.len() > 1 { { branches(props) } }
                 <span id="hash" class="mono soft" data-hash={&props.hash} title={t!("time.hash")}>{ &props.hash }</span>
             </section>
         </details>
         if props.is_waiting_for_reader {
             <button id="continue" onclick={dispatch.reform(|_| Action::Play(true))}><small>{ t!("time.waiting") }</small>{ " " }{ t!("time.continue") }</button>
         }
-    </div> }
+    </div></> }
 }
 
-/// A dropdown of the run's branches. An action in the past starts a new branch.
+/// A dropdown of the run's branches. An action in the past starts a new branch. The element itself is
+/// transparent, and lies over a label that is short enough for the timeline's row.
 fn branches(props: &SpeedMenuProps) -> Html {
     let option = |info: &BranchInfo| {
         let id = info.id;
+        let time = format!("{:.3}", info.fork_time as f64 / 1e6);
         let name = match info.parent {
-            None => "main".to_string(),
-            Some(_) => t!(
-                "time.branch-from",
-                id,
-                time = format!("{:.3}", info.fork_time as f64 / 1e6)
-            ),
+            None => t!("time.original").to_string(),
+            Some(_) => t!("time.branch-from", id, time),
         };
-        html! { <option value={id.to_string()} selected={id == props.branch}>{ name }</option> }
+        (id.to_string(), name)
     };
-    let onchange = props.dispatch.reform(|event: Event| {
-        Action::Branch(
-            event
-                .target_unchecked_into::<HtmlSelectElement>()
-                .value()
-                .parse()
-                .unwrap_or(0),
-        )
-    });
+    let options = Vec::from_iter(props.branches.iter().map(option));
+    let current = props.branch;
+    let label = match current {
+        0 => t!("time.original").to_string(),
+        id => format!("{} {id}", t!("time.branch")),
+    };
+    let on_change = props
+        .dispatch
+        .reform(move |id: String| Action::Branch(id.parse().unwrap_or(current)));
     html! {
-        <label>{ t!("time.branch") }<select id="branch" {onchange}>{ for props.branches.iter().map(option) }</select></label>
+        <div class="branches">
+            <svg viewBox="0 0 24 24" aria-hidden="true"><path d={BRANCH} /></svg>
+            <span aria-hidden="true">{ label }</span>
+            <Dropdown id="branch" {options} current={current.to_string()} {on_change} name={t!("time.branch")} title={t!("time.branch-hint")} />
+        </div>
     }
 }
 

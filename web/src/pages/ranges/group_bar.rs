@@ -9,9 +9,9 @@ use crate::model::display::truncate;
 use crate::source::ranges::changes::{merge_with_neighbor, split};
 use crate::source::ranges::group::Group;
 use crate::source::ranges::labels::action_label;
+use crate::widgets::dropdown::Dropdown;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{KeyRange, MigrationPhase, RangeChange};
-use web_sys::HtmlSelectElement;
 use yew::prelude::*;
 
 const MAX_BOUND_CHARS: usize = 24;
@@ -19,28 +19,12 @@ const MAX_BOUND_CHARS: usize = 24;
 #[function_component]
 pub fn GroupBar(props: &RangesProps) -> Html {
     let scene = &props.scene;
-    let selected = scene.group(scene.selected);
-    let select = use_node_ref();
-    // Once the user has chosen an option, the `selected` attribute no longer has any effect.
-    use_effect_with(
-        (selected.map(|group| group.name.clone()), scene.groups.len()),
-        {
-            let select = select.clone();
-            move |(name, _)| {
-                if let Some((select, name)) = select.cast::<HtmlSelectElement>().zip(name.as_ref())
-                {
-                    select.set_value(name);
-                }
-            }
-        },
-    );
-    let Some(group) = selected else {
+    let Some(group) = scene.group(scene.selected) else {
         return html! {};
     };
-    let option = |group: &Group| html! { <option key={group.id.0} value={group.name.clone()}>{ &group.name }</option> };
-    let onchange = props.dispatch.reform(|event: yew::Event| {
-        Action::SelectGroup(event.target_unchecked_into::<HtmlSelectElement>().value())
-    });
+    let option = |group: &Group| (group.name.clone(), group.name.clone());
+    let options = Vec::from_iter(scene.groups.iter().map(option));
+    let on_change = props.dispatch.reform(Action::SelectGroup);
     let range = scene
         .view
         .map
@@ -49,7 +33,7 @@ pub fn GroupBar(props: &RangesProps) -> Html {
     let summary = props.summary(group);
     html! {
         <div class="group-bar">
-            <label><span>{ t!("ranges.logs-of") }</span><select id="group" ref={select} {onchange}>{ for scene.groups.iter().map(option) }</select></label>
+            <label><span>{ t!("ranges.logs-of") }</span><Dropdown id="group" {options} current={group.name.clone()} {on_change} /></label>
             <div class="changes">
                 { for range.and_then(|range| props.range_buttons(range)) }
                 <button id="group-open" title={t!("ranges.open-hint")} onclick={props.click(Action::ShowGroup(group.name.clone()))}>{ t!("ranges.open") }</button>

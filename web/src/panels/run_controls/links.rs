@@ -1,8 +1,8 @@
 //! Network quality controls, for all links or for one.
 
-use super::choice::Dropdown;
 use crate::base::text::{self, t};
 use crate::model::action::Action;
+use crate::widgets::dropdown;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{LinkQuality, ms};
 use yew::prelude::*;
@@ -53,7 +53,7 @@ pub fn LinkControls(props: &LinkControlsProps) -> Html {
             .dispatch
             .reform(move |value: u64| set(Some(update(current, value))));
         let id = format!("{id_prefix}-{id}");
-        html! { <Dropdown {id} label={name} {options} current={value} {on_change} /> }
+        dropdown::numbers(&id, name, options, value, &on_change)
     };
     // Each dropdown option is a value and its label. The values are microseconds for times, and
     // parts per million for rates.

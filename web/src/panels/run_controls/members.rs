@@ -1,10 +1,10 @@
 //! Membership controls. The user stages several changes and then submits them together.
 
-use super::choice::Dropdown;
 use crate::base::text::{self, t};
 use crate::model::action::Action;
 use crate::model::cluster::Capabilities;
 use crate::model::membership::{self, MemberKind};
+use crate::widgets::dropdown;
 use raftwerk_wire::view::ClusterView;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -72,10 +72,15 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
                 staged.set(updated);
             })
         };
-        html! {
-            <Dropdown key={id} id={format!("part-{id}")} label={format!("S{id}")} options={options.clone()}
-                current={(selected as u64, text::get(selected_name).to_string())} {on_change} />
-        }
+        let current = (selected as u64, text::get(selected_name).to_string());
+        let label = format!("S{id}");
+        dropdown::numbers(
+            &format!("part-{id}"),
+            &label,
+            options.clone(),
+            current,
+            &on_change,
+        )
     };
     let nodes_with = |kind: MemberKind| -> Vec<u64> {
         let nodes = props

@@ -86,14 +86,19 @@ impl<M: Model> Driver<M> {
         self.refresh();
     }
 
-    /// Switches to the end of another branch.
+    /// Switches to where another branch was left. If an action in its past has left it, that is its
+    /// end, so that all of its events are shown.
     pub fn switch(&mut self, branch: usize) {
+        self.left_at
+            .insert(self.history.branch(), self.history.position());
         self.history.switch(branch);
-        self.sync_playhead();
+        let position = self.left_at.remove(&branch);
+        self.seek(position.unwrap_or(self.history.end()));
     }
 
     /// Returns to the position before an action that started a branch.
     pub fn undo(&mut self, undo: Undo) {
+        self.left_at.remove(&undo.branch);
         self.history.switch(undo.branch);
         self.seek(undo.position);
     }

@@ -1,6 +1,7 @@
 //! Interprets DOM keyboard events: the key's name in the shortcut table, and whether the focused
 //! element should handle it instead of the app.
 
+use crate::base::browser::is_within;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, KeyboardEvent};
 
@@ -37,6 +38,12 @@ pub fn is_typing(event: &KeyboardEvent) -> bool {
         .dyn_ref::<HtmlElement>()
         .is_some_and(HtmlElement::is_content_editable);
     editable || matches!(element.tag_name().as_str(), "INPUT" | "TEXTAREA" | "SELECT")
+}
+
+/// Like [`is_typing`], but false for controls that take no text, such as a slider.
+#[must_use]
+pub fn targets_text_field(event: &KeyboardEvent) -> bool {
+    is_typing(event) && !is_within(event, "select, [type=range], [type=checkbox]")
 }
 
 /// Whether the focused element is activated by Space or Enter.

@@ -3,6 +3,7 @@
 
 use super::helpers::{
     hash, leader, open_playground, open_playground_with, position, script_text, speed_up,
+    wait_until_uncovered,
 };
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until, until_true};
@@ -69,6 +70,23 @@ async fn create_two_branches(browser: &Browser) -> Result<RunState> {
     browser.press("x").await?;
     browser.find("#branch").await?;
     run_state(browser).await
+}
+
+#[tokio::test]
+async fn branch_menu_is_in_view_and_names_the_shown_branch() -> Result<()> {
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    create_two_branches(&browser).await?;
+    wait_until_uncovered(&browser, "#branch").await?;
+    for (id, label) in [("0", "Original"), ("1", "Branch 1"), ("0", "Original")] {
+        browser.find("#branch").await?.select_by_value(id).await?;
+        browser.wait_for_text(".branches span", label).await?;
+    }
+    browser.script("document.activeElement.blur()").await?;
+    browser.press(",").await?;
+    browser.click("[data-action=write]").await?;
+    let is_new = "return document.getElementById('branch').value === '2'";
+    browser.wait_for(is_new).await?;
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]

@@ -48,7 +48,7 @@ async fn settings_toggle_the_autopilot() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     set_autopilot(&browser, "3").await?;
     browser.wait_for(SPARES).await?;
-    set_autopilot(&browser, "off").await?;
+    set_autopilot(&browser, "0").await?;
     let voters = "return document.querySelectorAll('[data-role] circle.body').length === 5";
     browser.wait_for(voters).await?;
     browser.ensure_no_console_errors().await

@@ -236,3 +236,19 @@ async fn a_toast_leaves_the_headline_the_buttons_and_the_timeline_visible() -> R
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn typing_triggers_no_shortcut() -> Result<()> {
+    let (mut browser, _server) = open_playground_with(PROJECTOR, "&view=present").await?;
+    let field = browser.find(".action-bar input").await?;
+    let text = String::from_iter(' '..='~');
+    for part in text.as_bytes().chunks(8) {
+        let part = std::str::from_utf8(part)?;
+        field.clear().await?;
+        field.send_keys(part).await?;
+        let value = field.prop("value").await?.unwrap_or_default();
+        ensure!(value.ends_with(part), "typed {part:?}, got {value:?}");
+    }
+    browser.find(".wall:not(:has(#dark))").await?;
+    browser.ensure_no_console_errors().await
+}
