@@ -1,6 +1,6 @@
 //! No two stage elements overlap, for every cluster size, window size and partition.
 
-use super::helpers::{leader, open_stage, put, speed_up, wait_for_outcome};
+use super::helpers::{leader, open_stage, put, resize, speed_up, wait_for_outcome};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
@@ -80,23 +80,11 @@ pub async fn overlaps_at(
     state: &str,
     (width, height): (u32, u32),
 ) -> Result<Option<String>> {
-    let mobile = width < 500;
-    browser
-        .resize(Viewport {
-            width,
-            height,
-            mobile,
-        })
-        .await?;
+    resize(browser, width, height).await?;
     let laid_out = "const drawing = document.querySelector('.stage:not(.sliding) .board > svg'); \
         if (!drawing) return false; \
         const box = drawing.getBoundingClientRect(), { width, height } = drawing.viewBox.baseVal; \
         return Math.abs(box.width * height / width - box.height) < 1";
-    browser
-        .script(
-            "return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))",
-        )
-        .await?;
     browser.wait_for(laid_out).await?;
     let overlaps = browser.script(OVERLAPS).await?;
     if overlaps == json!([]) {

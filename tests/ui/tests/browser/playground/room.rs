@@ -2,8 +2,8 @@
 //! and closed.
 
 use super::helpers::{
-    leader, open_playground, open_playground_with, open_stage, open_tab, put, speed_up,
-    wait_until_uncovered,
+    NEXT_PAINT, leader, open_playground, open_playground_with, open_stage, open_tab, open_url, put,
+    resize, speed_up, wait_until_uncovered,
 };
 use super::overlap::{overlaps, overlaps_at};
 use super::present::page_to_caption;
@@ -11,12 +11,9 @@ use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
 
-/// A script that returns once the browser has painted a frame.
-const NEXT_PAINT: &str =
-    "return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
-
-/// Laptops, projectors, a portrait tablet and a phone. 720x450 is a laptop at 200% zoom.
-const WINDOWS: [(u32, u32); 7] = [
+/// Laptops, projectors, a portrait tablet and a phone in both orientations. 720x450 is a laptop at
+/// 200% zoom.
+const WINDOWS: [(u32, u32); 8] = [
     (1440, 900),
     (1366, 768),
     (1280, 720),
@@ -24,6 +21,7 @@ const WINDOWS: [(u32, u32); 7] = [
     (768, 1024),
     (720, 450),
     (390, 844),
+    (844, 390),
 ];
 
 /// Whether an element is inside the window and not covered by another.
@@ -367,6 +365,74 @@ async fn logs_follow_their_columns_without_a_render() -> Result<()> {
         browser.wait_for(&script).await?;
         // A ResizeObserver misses a change that is undone within one frame.
         browser.script(NEXT_PAINT).await?;
+    }
+    Ok(())
+}
+
+/// Lists the parts of a lesson or challenge that cannot be read and reached by scrolling the page, and
+/// the nodes that touch each other.
+const HIDDEN_PARTS: &str = "const problems = []; \
+    for (const card of document.querySelectorAll('.lesson-card, .lesson, .log-table')) \
+        if (card.scrollHeight > card.clientHeight + 1) problems.push(card.className + ' is too small'); \
+    for (const part of document.querySelectorAll('.lesson :is(.said, .ask > b, .clue, button), .action-bar button')) { \
+        if (!part.checkVisibility() && !part.closest('.lesson')) continue; \
+        part.scrollIntoView({block: 'center'}); \
+        const {x, y, width, height} = part.getBoundingClientRect(); \
+        if (![y + 4, y + height - 4].every(y => part.contains(document.elementFromPoint(x + width / 2, y)))) \
+            problems.push(part.textContent + ' is hidden') } \
+    const discs = [...document.querySelectorAll('.node .body')].map(node => node.getBoundingClientRect()); \
+    if (discs.some(a => discs.some(b => a !== b && Math.hypot(a.x - b.x, a.y - b.y) < a.width))) \
+        problems.push('nodes overlap'); \
+    return problems";
+
+#[tokio::test]
+async fn lessons_and_challenges_work_in_low_windows() -> Result<()> {
+    let (mut browser, server) = open_stage(Viewport::DESKTOP, "?lesson=figure-8").await?;
+    page_to_caption(&browser, "(c)").await?;
+    let check = async |browser: &Browser, (width, height): (u32, u32)| {
+        resize(browser, width, height).await?;
+        let mut problems = json!([]);
+        until_true("a usable layout", async || {
+            problems = browser.script(HIDDEN_PARTS).await?;
+            Ok(problems == json!([]))
+        })
+        .await
+        .with_context(|| format!("{width}x{height}: {problems}"))
+    };
+    let low_windows = [(844, 390), (740, 360), (1093, 525)];
+    for window in low_windows {
+        check(&browser, window).await?;
+    }
+    let challenge = format!("{}?lesson=shorter-log-wins", server.url());
+    browser.goto(&challenge).await?;
+    for count in 1..=3 {
+        browser.click("#challenge-hint").await?;
+        let shown = format!("return document.querySelectorAll('.clue').length === {count}");
+        browser.wait_for(&shown).await?;
+    }
+    for window in low_windows.into_iter().chain([(1000, 600), (390, 664)]) {
+        check(&browser, window).await?;
+    }
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn controls_fit_a_phone() -> Result<()> {
+    for query in ["?ranges", "?mode=playground", "?lesson=figure-8&view=embed"] {
+        let (browser, _server) = open_url(Viewport::PHONE, query).await?;
+        browser.find("#play").await?;
+        for width in [390, 360] {
+            resize(&browser, width, 664).await?;
+            let fits = format!(
+                "return innerWidth === {width} && [...document.querySelectorAll('.action-bar > *, footer > *')]\
+                    .filter(part => part.checkVisibility()).every(part => {{ \
+                        const {{left, right, top}} = part.getBoundingClientRect(); \
+                        return left >= 0 && right <= innerWidth \
+                            && part.contains(document.elementFromPoint((left + right) / 2, top + 2)) }})"
+            );
+            let found = browser.wait_for(&fits).await;
+            found.with_context(|| format!("{query} at {width} px"))?;
+        }
     }
     Ok(())
 }
