@@ -57,7 +57,7 @@ use router::Router;
 use stage::StageState;
 use std::cell::RefCell;
 use std::rc::Rc;
-use url_state::UrlState;
+use url_state::{EntryState, UrlState};
 use views::ConsoleState;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
@@ -155,7 +155,7 @@ impl Component for App {
         app.overlays.host_notice = host.is_play_without_cluster();
         app.subscribe(ctx);
         default_actions::install();
-        app.open_url_state(ctx, UrlState::read(), url_state::was_playing());
+        app.open_url_state(ctx, UrlState::read(), EntryState::read());
         app.announce_replaced_cluster(ctx);
         app
     }
@@ -219,7 +219,7 @@ impl App {
                 self.refresh_all_views();
             }
             Msg::SyncUrl => return self.sync_url(ctx),
-            Msg::UrlChanged => self.open_url_state(ctx, UrlState::read(), url_state::was_playing()),
+            Msg::UrlChanged => self.open_url_state(ctx, UrlState::read(), EntryState::read()),
             Msg::File(result) => self.open_file(ctx, result),
             Msg::Replay(request, at_end, replay) => self.on_replay(ctx, request, at_end, replay),
             Msg::Host(host) => {

@@ -8,7 +8,7 @@ use super::overlays::Toast;
 use super::{App, Msg, Tab};
 use crate::app::files::{self, OpenResult, OpenedFile};
 use crate::app::share::{self, Share};
-use crate::app::url_state::{self, RunSource, UrlState};
+use crate::app::url_state::{self, EntryState, RunSource, UrlState};
 use crate::base::browser;
 use crate::base::text::{UserError, t};
 use crate::model::action::{Action, DecisionCommand, Mode, Selection};
@@ -55,11 +55,12 @@ impl App {
             // The range whose Raft group is shown, if it is not the main group.
             group: match &shared.live {
                 Some(live) => live.range(),
+                None if self.router.shows_ranges => shared.sharded().chosen_group(),
                 None => shared
                     .driver
                     .replicas
                     .to_text()
-                    .filter(|_| self.router.page.has_run() && !self.router.shows_ranges),
+                    .filter(|_| self.router.page.has_run()),
             },
             metrics: self.console.shows_metrics,
             // The address bar must not name the keys of a user who has been signed out.
@@ -85,7 +86,11 @@ impl App {
             return false;
         }
         let (url, fits) = self.current_url_state().to_url(self.router.display_mode);
-        self.router.address_bar.write(url, self.playing());
+        let entry = EntryState {
+            playing: self.playing(),
+            is_borrowed: self.shared.borrow().driver.is_borrowed(),
+        };
+        self.router.address_bar.write(url, entry);
         let became_too_long = self.router.fits_in_url && !fits;
         if became_too_long {
             self.show_toast(ctx, t!("app.too-long").to_string(), None);
@@ -106,13 +111,14 @@ impl App {
         }
     }
 
-    /// Restores the view that a link describes. `playing` overrides the playback state if it is set.
+    /// Restores the view that a link describes. `entry` is set if the user has returned to it, with a reload or Back.
     pub(super) fn open_url_state(
         &mut self,
         ctx: &Context<Self>,
         state: UrlState,
-        playing: Option<bool>,
+        entry: Option<EntryState>,
     ) {
+        let playing = entry.map(|entry| entry.playing);
         // `raftwerk check --open` serves its failed run as a file, which loads in the background.
         self.router.is_loading_recording = state.run == Some(RunSource::Check);
         if self.router.is_loading_recording {
@@ -120,7 +126,11 @@ impl App {
         }
         self.show_page(ctx, state.page);
         self.stage.layout = Rc::new(state.layout);
+        let is_recorded = matches!(state.run, Some(RunSource::Recorded(_)));
         let mut warning = state.run.and_then(|run| self.open_run(run));
+        if is_recorded && entry.is_none_or(|entry| entry.is_borrowed) {
+            self.shared.borrow_mut().driver.mark_borrowed();
+        }
         self.stage.names = Rc::new(self.shared.borrow().driver.names());
         if let Some(playing) =
             playing.filter(|_| state.page.has_run() && state.page != Page::Decision)
@@ -133,7 +143,8 @@ impl App {
         }
         // If the run is one range's Raft group, the link also lists the node of each replica. The
         // members of that group are replicas, so `setup().nodes` is the number of replicas here.
-        if let Some(text) = state.group.as_ref().filter(|_| self.caps().is_simulated()) {
+        let simulated_group = state.group.clone().filter(|_| self.caps().is_simulated());
+        if let Some(text) = simulated_group.as_ref().filter(|_| state.ranges.is_none()) {
             let driver = &mut self.shared.borrow_mut().driver;
             let count = driver.history().world().main().setup().nodes;
             driver.replicas = Replicas::parse(text, count).unwrap_or_default();
@@ -149,6 +160,9 @@ impl App {
         self.router.shows_ranges = state.ranges.is_some();
         if let Some(link) = &state.ranges {
             warning = warning.or(self.open_ranges(link, playing));
+            if let Some(name) = simulated_group {
+                self.select_group(name);
+            }
         }
         // A link to a live cluster may name a moment in its past.
         let outcome = state
@@ -261,8 +275,7 @@ impl App {
             search: String::new(),
             metrics: false,
         };
-        let playing_override = None;
-        self.open_url_state(ctx, state, playing_override);
+        self.open_url_state(ctx, state, None);
     }
 
     /// Shows a recording of a live cluster. This needs no server.

@@ -1,9 +1,9 @@
 //! Media queries, and the preferences that are kept in local storage.
 
 use crate::base::browser::{document, store, stored};
+use crate::base::text::t;
 use crate::model::action::Theme;
 use gloo_events::EventListener;
-use raftwerk_wire::text::set_language;
 use web_sys::MediaQueryList;
 use yew::Callback;
 
@@ -79,6 +79,15 @@ pub fn restore_language() {
     let stored = stored(LANGUAGE_KEY);
     let tag = stored.or_else(|| web_sys::window()?.navigator().language());
     set_language(&String::from_iter(tag.unwrap_or_default().chars().take(2)));
+}
+
+/// Selects a language, and translates the tab's title unless a live cluster has set its own.
+fn set_language(code: &str) {
+    let document = document().filter(|document| document.title() == t!("app.title"));
+    raftwerk_wire::text::set_language(code);
+    if let Some(document) = document {
+        document.set_title(t!("app.title"));
+    }
 }
 
 /// Selects a language and remembers it.

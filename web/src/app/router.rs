@@ -4,7 +4,7 @@ use super::ranges::connect;
 use super::views::View;
 use super::{App, Tab};
 use crate::app::url_state;
-use crate::base::browser::{document, store};
+use crate::base::browser::{document, find, store};
 use crate::base::handle::Handle;
 use crate::base::text;
 use crate::model::action::{Mode, Selection};
@@ -63,6 +63,12 @@ impl Router {
         if before.map(|(page, _)| page) != Some(self.page) {
             crate::base::browser::focus("main.sheet, .lesson-view .lesson h2");
             crate::base::browser::focus(".answer[aria-current]");
+            let chapter = self.bookmark.borrow_mut().chapter.take();
+            let section =
+                chapter.and_then(|id| find(&format!("section:has(> [data-chapter='{id}'])")));
+            if let Some(section) = section {
+                section.scroll_into_view();
+            }
         }
     }
 }

@@ -99,7 +99,7 @@ impl App {
         match self.lesson_view() {
             Some(lesson) => html! {
                 <LessonStrip lesson={Rc::new(lesson)} playing={self.playing()}
-                    is_answered={self.router.shows_ranges || self.shared.borrow().driver.is_lesson_answered()}
+                    earns_credit={self.router.shows_ranges || self.shared.borrow().driver.earns_credit()}
                     links_terms={self.router.display_mode == DisplayMode::Normal}
                     display={self.display_options()} view={ViewProp(self.feed.snapshot.view.clone())}
                     dispatch={self.callbacks.dispatch.clone()} />

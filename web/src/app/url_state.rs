@@ -25,6 +25,7 @@ use crate::source::ranges::start::Preset;
 use crate::stage::layout::Layout;
 use gloo_events::EventListener;
 use raftwerk_sim::{MAX_NODES, Recording, Setup, URL_FRAGMENT};
+use serde::{Deserialize, Serialize};
 use wasm_bindgen::JsValue;
 use web_sys::{Location, UrlSearchParams};
 use yew::Callback;
@@ -336,11 +337,28 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
     setup.with_autopilot(number("autopilot").filter(|voters| VOTERS.contains(voters)))
 }
 
+/// What a browser history entry holds besides its URL. It survives a reload, but is not shared.
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct EntryState {
+    pub playing: bool,
+    /// Whether the run is someone else's work on a lesson or a challenge.
+    pub is_borrowed: bool,
+}
+
+impl EntryState {
+    /// The state in which the current entry was left. `None` for a new entry.
+    #[must_use]
+    pub fn read() -> Option<EntryState> {
+        let history = web_sys::window()?.history().ok()?;
+        serde_json::from_str(&history.state().ok()?.as_string()?).ok()
+    }
+}
+
 /// Rate-limits writes to the browser's address bar and history.
 #[derive(Default)]
 pub struct AddressBar {
     url: String,
-    playing: bool,
+    state: EntryState,
     written_at: f64,
     starts_history_entry: bool,
 }
@@ -358,16 +376,16 @@ impl AddressBar {
             || real_now() - self.written_at >= f64::from(MIN_UPDATE_INTERVAL_MS)
     }
 
-    /// Sets the URL. `playing` goes in the history state, so it survives a reload but is not shared.
-    pub fn write(&mut self, url: String, playing: bool) {
+    /// Sets the URL and the state of its history entry.
+    pub fn write(&mut self, url: String, entry: EntryState) {
         self.written_at = real_now();
-        if !self.starts_history_entry && (&self.url, self.playing) == (&url, playing) {
+        if !self.starts_history_entry && (&self.url, self.state) == (&url, entry) {
             return;
         }
         let Some(history) = web_sys::window().and_then(|window| window.history().ok()) else {
             return;
         };
-        let state = JsValue::from_bool(playing);
+        let state = JsValue::from(serde_json::to_string(&entry).unwrap_or_default());
         let title = "";
         let written = if self.starts_history_entry {
             history.push_state_with_url(&state, title, Some(&url))
@@ -378,7 +396,7 @@ impl AddressBar {
         // next attempt with the same URL would be skipped as a duplicate.
         if written.is_ok() {
             self.url = url;
-            self.playing = playing;
+            self.state = entry;
             self.starts_history_entry = false;
         }
     }
@@ -389,13 +407,6 @@ pub fn watch(on_change: Callback<()>) {
     if let Some(window) = web_sys::window() {
         EventListener::new(&window, "popstate", move |_| on_change.emit(())).forget();
     }
-}
-
-/// Whether playback was running when this history entry was left. `None` for a new entry.
-#[must_use]
-pub fn was_playing() -> Option<bool> {
-    let history = web_sys::window()?.history().ok()?;
-    history.state().ok()?.as_bool()
 }
 
 #[test]

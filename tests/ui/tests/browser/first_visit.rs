@@ -168,7 +168,7 @@ async fn follow_hints(viewport: Viewport) -> Result<()> {
         .wait_for_text("#lesson h2", "The network breaks")
         .await?;
     let press = "if (document.querySelector('#lesson-next')) return true; \
-        document.querySelector('#lesson .primary')?.click()";
+        document.querySelector('#lesson :is(.ask.open button, .primary)')?.click()";
     browser.wait_for(press).await?;
     browser
         .wait_for_text("#lesson .said", "x = 2 is gone")

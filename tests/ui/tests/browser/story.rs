@@ -1,6 +1,6 @@
 //! The landing page: the story, the top bar, and which page a visitor sees first.
 
-use crate::playground::helpers::choose_language;
+use crate::playground::helpers::{choose_language, reload};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{
     Browser, FileServer, Raftwerk, ServerFault, Viewport, artifact, cluster, dist, free_port,
@@ -216,6 +216,32 @@ async fn returning_visitor_gets_the_last_page() -> Result<()> {
 }
 
 #[tokio::test]
+async fn story_keeps_its_place() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESKTOP, "").await?;
+    let [first, second] = ["agreement", "cold-start"].map(chapter);
+    play(&browser, &first).await?;
+    browser.click(&format!("{second} .ask button")).await?;
+    // Another tab has shown a lesson in the meantime.
+    let visit = "localStorage['raftwerk-last'] = 'lesson=figure-8'";
+    browser.script(visit).await?;
+    reload(&browser).await?;
+    browser
+        .find(&format!("{first}[data-standing=over]"))
+        .await?;
+    browser
+        .find(&format!("{second} [aria-pressed=true]"))
+        .await?;
+    browser.click("#lessons-open").await?;
+    browser
+        .find("#to-story [data-done=true] + [data-done=false]")
+        .await?;
+    browser.click("#course-next").await?;
+    let is_at_top = "const {top, height} = election.getBoundingClientRect(); return height > 0 && top >= 0 && top < 100";
+    browser.wait_for(is_at_top).await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
 async fn play_opens_the_story_and_a_node_opens_live() -> Result<()> {
     let port = free_port()?;
     let line = format!("play --no-open --nodes 3 --port {port} --data {{dir}}/data");
@@ -333,6 +359,7 @@ async fn a_chapter_steps_back_and_ends_in_free_play() -> Result<()> {
     browser.find(&part(".steps i:not(.read)")).await?;
     play(&browser, &part(".lesson")).await?;
     browser.tap(&part(".free-play")).await?;
+    browser.find(&part(".free button:focus")).await?;
     browser.tap(&part("[data-action=crash]")).await?;
     browser.find(&part(".node.crashed")).await?;
     browser.find(&part(".node.leader")).await?;

@@ -6,8 +6,10 @@ use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand};
 use crate::model::challenges::all;
 use crate::model::lessons::text;
+use crate::pages::learn::progress;
 use raftwerk_sim::scenario::{ChallengeView, LessonView, SOLUTION_SUFFIX, Verdict};
 use std::rc::Rc;
+use web_sys::Element;
 use yew::prelude::*;
 
 /// Props of [`ChallengeStrip`].
@@ -23,11 +25,24 @@ pub struct ChallengeProps {
     pub dispatch: Callback<Action>,
 }
 
-/// The task, its goals, and the current hint or verdict.
+/// The task, its goals, and the opened hints or the verdict.
 #[function_component]
 pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
-    let hints_shown = use_state(|| 0_usize);
     let lesson = &props.lesson;
+    let hints_shown = use_state(|| progress::hints_shown(&lesson.id));
+    let buttons = use_node_ref();
+    let has_new_hint = use_mut_ref(|| false);
+    use_effect({
+        let buttons = buttons.clone();
+        let has_new_hint = has_new_hint.clone();
+        // In a small window, a hint pushes the end of the card out of view.
+        move || {
+            if let Some(buttons) = buttons.cast::<Element>().filter(|_| has_new_hint.take()) {
+                let align_to_top = false;
+                buttons.scroll_into_view_with_bool(align_to_top);
+            }
+        }
+    });
     let ChallengeView {
         reached: goals_reached,
         near_miss,
@@ -57,20 +72,22 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         Some(Verdict::TooLong) => ("failed", t!("challenge.too_long")),
     };
     let solved = verdict == Some(Verdict::Solved);
-    // Show only the most recently revealed hint, and no hints once there is a verdict.
-    let hint = challenge
-        .hints
-        .iter()
-        .take(*hints_shown)
-        .next_back()
-        .filter(|_| verdict.is_none());
+    let hints = challenge.hints.iter().take(*hints_shown);
+    let hints = hints.filter(|_| verdict.is_none());
+    let count = challenge.hints.len();
+    let has_more_hints = *hints_shown < count;
     // A near miss is feedback on an attempt that almost solved the challenge.
     let near_miss = near_miss
         .and_then(|index| challenge.near_misses.get(index))
         .filter(|_| verdict.is_none());
     let show_hint = {
         let shown = hints_shown.clone();
-        move |_| shown.set(*shown + 1)
+        let id = lesson.id.clone();
+        move |_| {
+            progress::save_hints_shown(&id, *shown + 1);
+            has_new_hint.replace(true);
+            shown.set(*shown + 1);
+        }
     };
     let start_lesson = |id: String| {
         props
@@ -92,9 +109,9 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
                 if let Some(miss) = near_miss {
                     <p class="near-miss"><b>{ t!("challenge.near_miss") }</b>{ " " }{ text(file, &miss.text) }</p>
                 }
-                if let Some(hint) = hint { <p class="clue">{ text(file, hint) }</p> }
+                { for hints.map(|hint| html! { <p class="clue">{ text(file, hint) }</p> }) }
             </div>
-            <div class="row">
+            <div class="row" ref={buttons}>
                 if solved {
                     <button id="challenge-link" class="primary" onclick={props.dispatch.reform(|_| Action::CopyLink)}>
                         { t!("challenge.copy") }</button>
@@ -102,14 +119,15 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
                         <button id="challenge-next" onclick={start_lesson(next.id.clone())}>{ t!("challenge.next") }</button>
                     }
                 } else {
-                    if *hints_shown < challenge.hints.len() {
-                        <button id="challenge-hint" disabled={verdict.is_some()} onclick={show_hint}>
-                            { t!("challenge.hint", number = *hints_shown + 1, count = challenge.hints.len()) }</button>
-                    } else {
-                        <button id="challenge-solution" onclick={start_lesson(solution)}>{ t!("challenge.solution") }</button>
-                    }
+                    // It keeps its place and the focus, so that a double click cannot open the solution.
+                    <button id="challenge-hint" disabled={verdict.is_some()} aria-disabled={(!has_more_hints).then_some("true")}
+                        onclick={has_more_hints.then(|| Callback::from(show_hint))}>
+                        { t!("challenge.hint", number = count.min(*hints_shown + 1), count) }</button>
                     <button id="lesson-again" class={if verdict.is_some() { "primary" } else { "quiet" }}
                         onclick={start_lesson(file.id.clone())}>{ t!("lesson.again") }</button>
+                    if !has_more_hints {
+                        <button id="challenge-solution" onclick={start_lesson(solution)}>{ t!("challenge.solution") }</button>
+                    }
                 }
             </div>
         </section>

@@ -44,6 +44,8 @@ fn next_open<'a>(entries: &'a [Entry], done: &[String]) -> Option<&'a Entry> {
 pub struct Bookmark {
     query: String,
     scroll_top: i32,
+    /// The chapter at which the story opens next, by its lesson's ID.
+    pub chapter: Option<String>,
 }
 
 /// Props of [`Learn`].
@@ -87,6 +89,18 @@ pub fn Learn(props: &LearnProps) -> Html {
     let dispatch = &props.dispatch;
     let path = card::in_tracks(&Track::PATH);
     let done = progress::completed_ids();
+    // The story is one page, so Continue must also say where to scroll.
+    let open_at_chapter = dispatch.reform({
+        let bookmark = props.bookmark.clone();
+        let next = next_open(&path, &done).filter(|next| next.track() == Some(Track::Story));
+        let chapter = next
+            .map(|next| next.id.clone())
+            .filter(|id| *id != path[0].id);
+        move |action| {
+            bookmark.borrow_mut().chapter.clone_from(&chapter);
+            action
+        }
+    });
     let is_searching = !query.trim().is_empty();
     let found = is_searching.then(|| search::find(&query));
     let summary = found.as_ref().map(|found| match found.len() {
@@ -100,7 +114,7 @@ pub fn Learn(props: &LearnProps) -> Html {
                     <h1>{ t!("course.title") }</h1>
                     <p class="lead">{ t!("course.about") }</p>
                 </div>
-                { next_button(dispatch, &path, &done) }
+                { next_button(&open_at_chapter, &path, &done) }
             </header>
             <div class="lookup">
                 <input id="course-search" type="search" spellcheck="false" autocapitalize="off" autocorrect="off" maxlength={search::MAX_QUERY_CHARS.to_string()} autocomplete="off" {oninput}
@@ -209,7 +223,7 @@ fn track(dispatch: &Callback<Action>, track: Track, done: &[String]) -> Html {
                 if step.is_some() { { progress(&entries, done) } }
             </div>
             if track == Track::Story {
-                <ol class="cards rows">{ story_card(dispatch) }</ol>
+                <ol class="cards rows">{ story_card(dispatch, &entries, done) }</ol>
             } else if track == Track::Extras {
                 <ul class="cards pair">{ rules_card(dispatch) }{ failover_card(dispatch) }</ul>
                 <ul class="extras">{ for entries.iter().map(|entry| card::row(dispatch, entry)) }</ul>
@@ -222,15 +236,28 @@ fn track(dispatch: &Callback<Action>, track: Track, done: &[String]) -> Html {
     }
 }
 
-/// The card that links to the introductory story.
-fn story_card(dispatch: &Callback<Action>) -> Html {
+/// The card that links to the introductory story. Once a chapter is completed, it lists them all.
+fn story_card(dispatch: &Callback<Action>, chapters: &[Entry], done: &[String]) -> Html {
+    let is_done = |entry: &Entry| done.contains(&entry.id);
+    let chapter = |entry: &Entry| {
+        html! {
+            <li data-done={is_done(entry).to_string()}>
+                { &entry.title }
+                if is_done(entry) { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
+            </li>
+        }
+    };
     let onclick = learn::link_handler(dispatch, Action::OpenPage(Page::Story));
     html! {
         <li><a id="to-story" href="?story" {onclick}>
             <div class="thumbnail">{ thumbnail::story() }</div>
             <h3>{ t!("course.story") }</h3>
             <p>{ t!("course.story_about") }</p>
-            <span class="facts">{ t!("course.story_facts") }</span>
+            if chapters.iter().any(is_done) {
+                <ol class="facts chapters">{ for chapters.iter().map(chapter) }</ol>
+            } else {
+                <span class="facts">{ t!("course.story_facts") }</span>
+            }
         </a></li>
     }
 }
@@ -298,7 +325,7 @@ mod tests {
         for answer in crate::model::answers::all() {
             if path.iter().any(|entry| entry.id == answer.lesson) {
                 let mut driver = Driver::of_lesson(&answer.lesson).unwrap();
-                if driver.is_lesson_answered() {
+                if driver.earns_credit() {
                     driver.jump_to_caption(&answer.caption).unwrap();
                     assert_eq!(
                         driver.lesson().unwrap().status,

@@ -26,9 +26,9 @@ pub struct StripProps {
     /// The displayed cluster.
     pub view: ViewProp,
     pub playing: bool,
-    /// Whether the reader has answered every question, rightly or not. Only then does the lesson
-    /// count as completed.
-    pub is_answered: bool,
+    /// Whether the run is the reader's own, with an answer to every question, right or not. Only then
+    /// does the lesson count as completed.
+    pub earns_credit: bool,
     /// Whether the lesson is a chapter of the story, which supplies its own title and navigation.
     #[prop_or_default]
     pub is_in_story: bool,
@@ -67,7 +67,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
         Some(progress) => progress.verdict == Some(Verdict::Solved),
         None => lesson.status == LessonStatus::Finished,
     };
-    let is_completed = is_finished && (props.is_answered || lesson.challenge.is_some());
+    let is_completed = is_finished && props.earns_credit;
     use_effect_with((lesson.id.clone(), is_completed), |(id, is_completed)| {
         if *is_completed {
             mark_completed(id);
@@ -104,7 +104,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                     if let Some(question) = &lesson.question {
                         { question_view(props, question) }
                     }
-                    if is_finished && !is_completed && !props.is_in_story {
+                    if is_finished && !is_completed {
                         <p class="soft unanswered">{ t!("lesson.unanswered") }</p>
                     }
                     if let LessonStatus::Failed(reason) = &lesson.status {
@@ -146,6 +146,10 @@ fn status(lesson: &LessonView) -> &'static str {
     }
 }
 
+fn is_open(question: &Question) -> bool {
+    question.chosen.is_none() && question.correct.is_none()
+}
+
 /// A question with its choices. The correct one is marked once the run has revealed it.
 fn question_view(props: &StripProps, question: &Question) -> Html {
     let choice = |index: usize| {
@@ -165,7 +169,7 @@ fn question_view(props: &StripProps, question: &Question) -> Html {
         }
     };
     html! {
-        <div class="ask" role="group" aria-label={question.text.clone()}>
+        <div class={classes!("ask", is_open(question).then_some("open"))} role="group" aria-label={question.text.clone()}>
             <b>{ emphasize_names(&question.text) }</b>
             { for lessons::choice_order(&props.lesson.id, question.choices.len()).into_iter().map(choice) }
             if question.chosen.is_some() && question.correct.is_none() {
@@ -188,6 +192,9 @@ fn primary_button(props: &StripProps) -> Html {
     let next_lesson = || entry_after(&lesson.id).filter(|_| !props.is_in_story);
     let rule_button = rules::next_button(&lesson.id)
         .filter(|_| !props.is_in_story || broken_rules::disables_rule(&lesson.id));
+    // The highlighted button must not lead past a question, so this one is plain until it is answered.
+    let question = lesson.question.as_ref();
+    let skips_question = question.is_some_and(is_open);
     // The first case that applies gives the button's element ID, class, label and command.
     // `is_on_branch` is false once the reader has left the lesson's script.
     let (id, class, label, command) = if !lesson.is_on_branch {
@@ -201,7 +208,11 @@ fn primary_button(props: &StripProps) -> Html {
         let label = task.text.trim_end_matches('.');
         (
             "lesson-do",
-            "primary deed",
+            if skips_question {
+                "onward deed"
+            } else {
+                "primary deed"
+            },
             label.into(),
             LessonCommand::Continue,
         )
@@ -211,6 +222,13 @@ fn primary_button(props: &StripProps) -> Html {
             "skip-ahead",
             t!("lesson.skip").into(),
             LessonCommand::Skip,
+        )
+    } else if is_running && skips_question {
+        (
+            "lesson-on",
+            "onward",
+            t!("lesson.skip_question").into(),
+            LessonCommand::Continue,
         )
     } else if is_running {
         (

@@ -1,6 +1,7 @@
-//! The lessons that the reader has completed.
+//! The reader's progress: completed lessons, opened hints, and the place in each chapter of the story.
 
 use crate::base::browser::{store, stored};
+use raftwerk_sim::Recording;
 
 /// The local storage key for the completed lessons.
 const DONE_KEY: &str = "raftwerk-lessons";
@@ -19,4 +20,26 @@ pub fn mark_completed(id: &str) {
         ids.push(id.to_string());
         store(DONE_KEY, Some(&ids.join(" ")));
     }
+}
+
+/// The number of hints that the reader has opened in a challenge.
+pub fn hints_shown(challenge: &str) -> usize {
+    let count = stored(&format!("raftwerk-hints-{challenge}"));
+    count.and_then(|count| count.parse().ok()).unwrap_or(0)
+}
+
+pub fn save_hints_shown(challenge: &str, count: usize) {
+    store(
+        &format!("raftwerk-hints-{challenge}"),
+        Some(&count.to_string()),
+    );
+}
+
+/// Where the reader left a chapter of the story.
+pub fn chapter(id: &str) -> Option<Recording> {
+    Recording::from_token(&stored(&format!("raftwerk-chapter-{id}"))?).ok()
+}
+
+pub fn save_chapter(id: &str, run: &Recording) {
+    store(&format!("raftwerk-chapter-{id}"), Some(&run.to_token()));
 }

@@ -4,14 +4,14 @@
 //!
 //! Each figure has its own simulation. It requests animation frames only between a button press and
 //! the next caption, and pauses when it scrolls out of view. After the last caption, the reader can
-//! play freely.
+//! play freely. The browser stores the place in each figure.
 
 mod cover;
 mod sizes;
 mod slider;
 mod timeouts;
 
-use crate::base::browser::document;
+use crate::base::browser::{document, focus};
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand, Selection};
 use crate::model::cluster::Capabilities;
@@ -21,7 +21,7 @@ use crate::model::headline::Headline;
 use crate::model::{broken_rules, lessons};
 use crate::pages::learn::figure::Figure;
 use crate::pages::learn::lesson_strip::LessonStrip;
-use crate::pages::learn::rules;
+use crate::pages::learn::{progress, rules};
 use crate::panels::logs::Logs;
 use crate::panels::panel::PanelProps;
 use crate::source::simulated::Driver;
@@ -127,6 +127,8 @@ struct Chapter {
     is_started: bool,
     /// How far the page may scroll after the next render to reveal the figure's end, in CSS pixels.
     max_scroll: f64,
+    /// Whether the last command has replaced the button that had the focus.
+    has_lost_focus: bool,
     /// The complete cluster view as of the last event.
     full_view: Rc<ClusterView>,
     layer: SharedLayer,
@@ -143,12 +145,19 @@ impl Component for Chapter {
     type Properties = ChapterProps;
 
     fn create(ctx: &Context<Self>) -> Chapter {
-        let driver = Driver::of_lesson(&ctx.props().id);
+        let id = &ctx.props().id;
+        let begin = || Driver::of_lesson(id).expect("the story's lessons are valid");
+        // A run that replays differently in this release gives a notice. The chapter then starts over.
+        let resumed = progress::chapter(id).and_then(|run| {
+            let mut driver = begin();
+            driver.open(&run).is_none().then_some(driver)
+        });
         let mut chapter = Chapter {
-            driver: driver.expect("the story's lessons are valid"),
+            is_started: resumed.is_some(),
+            driver: resumed.unwrap_or_else(begin),
             free_play: FreePlay::default(),
-            is_started: false,
             max_scroll: 0.0,
+            has_lost_focus: false,
             full_view: Rc::default(),
             layer: SharedLayer::default(),
             layout: Rc::default(),
@@ -161,6 +170,7 @@ impl Component for Chapter {
     }
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
+        let is_frame = matches!(msg, Msg::Frame(_));
         let changed = match msg {
             Msg::Act(Action::Lesson(command)) => self.handle_lesson_command(&command),
             Msg::Act(action) => self.handle_action(action),
@@ -168,6 +178,9 @@ impl Component for Chapter {
         };
         if changed {
             self.refresh_view();
+        }
+        if !(is_frame && self.driver.playing()) && self.driver.lesson().is_some() {
+            progress::save_chapter(&ctx.props().id, &self.driver.recording());
         }
         // Keep exactly one frame request pending during playback.
         if !self.driver.playing() {
@@ -239,7 +252,7 @@ impl Component for Chapter {
             caption: html! {
                 if let Some(lesson) = lesson {
                     <LessonStrip lesson={Rc::new(lesson)} display={display} view={ViewProp(self.full_view.clone())} {playing}
-                        is_answered={self.driver.is_lesson_answered()} is_in_story=true dispatch={dispatch.clone()} />
+                        earns_credit={self.driver.earns_credit()} is_in_story=true dispatch={dispatch.clone()} />
                 } else {
                     <div class="row free">
                         if self.full_view.violation.is_some() {
@@ -265,6 +278,12 @@ impl Component for Chapter {
 
     fn rendered(&mut self, ctx: &Context<Self>, _: bool) {
         let placeholder = &ctx.props().placeholder;
+        if std::mem::take(&mut self.has_lost_focus) {
+            focus(&format!(
+                "[data-chapter='{}'] .figure .row button",
+                ctx.props().id
+            ));
+        }
         let max_scroll = std::mem::take(&mut self.max_scroll);
         // A new caption can push the figure's buttons below the viewport. Scroll them into view,
         // unless that takes more than `max_scroll` pixels, which means that the reader has scrolled
@@ -303,6 +322,8 @@ impl Chapter {
     /// Handles a lesson control. Leaving the lesson starts free play. Returns whether to re-render.
     fn handle_lesson_command(&mut self, command: &LessonCommand) -> bool {
         self.is_started = true;
+        // Free play and the lesson have separate buttons.
+        self.has_lost_focus = *command == LessonCommand::Leave || self.driver.lesson().is_none();
         // The figure of a "Break a rule" scenario appears below the button that starts it, so scroll
         // as far as needed to reveal the figure.
         let reveals_figure =

@@ -19,6 +19,8 @@ const MAX_ELECTION_EVENTS: u64 = 1_000;
 #[derive(Default)]
 pub struct Group {
     pub(super) lesson: Option<Lesson>,
+    /// Whether the lesson's answers or the challenge's actions came with someone's link or file.
+    pub(super) is_borrowed: bool,
     pub(super) decision: Option<Decision>,
     /// Narrates the run once the decision is made.
     pub(super) story: Option<Rc<Story>>,
@@ -195,6 +197,8 @@ impl Driver {
     /// Returns a message for the user if the lesson or the simulator rejects the action.
     pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, UserError> {
         let undo_point = self.undo_point();
+        let progress = self.lesson().and_then(|lesson| lesson.challenge);
+        let is_open_challenge = progress.is_some_and(|progress| progress.verdict.is_none());
         let mut forces_new_branch = false;
         if let Some(lesson) = &mut self.model.lesson {
             if !lesson.allows(&action) {
@@ -223,6 +227,7 @@ impl Driver {
             && let Some(lesson) = &mut self.model.lesson
             && (forces_new_branch || lesson.is_challenge())
         {
+            self.model.is_borrowed &= !is_open_challenge;
             let challenge_has_ended = lesson.check_goals(&self.history);
             if challenge_has_ended {
                 self.play(false);

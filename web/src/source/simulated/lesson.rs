@@ -94,9 +94,38 @@ impl Driver {
         Some(lesson.view(&self.history, text::language()))
     }
 
-    /// Whether the reader has answered as many questions as the lesson's main script asks.
+    /// Notes that the run is someone else's, if it already has their answers, their actions in a
+    /// challenge, or the lesson's end. The reader's own action in an open challenge undoes that.
+    pub fn mark_borrowed(&mut self) {
+        let Some(lesson) = &self.model.lesson else {
+            return;
+        };
+        let history = &self.history;
+        self.model.is_borrowed = match lesson.view(history, text::language()).challenge {
+            Some(progress) => {
+                history.branches().len() > 1
+                    || (progress.start..history.end()).any(|at| history.action_at(at).is_some())
+            }
+            None => lesson
+                .progress(history)
+                .is_some_and(|saved| saved.is_finished || !saved.answers.is_empty()),
+        };
+    }
+
+    /// See [`Driver::mark_borrowed`].
     #[must_use]
-    pub fn is_lesson_answered(&self) -> bool {
+    pub fn is_borrowed(&self) -> bool {
+        self.model.is_borrowed
+    }
+
+    /// Whether reaching the end counts toward the reader's progress: the run is their own, and they
+    /// have answered as many questions as the lesson's main script asks.
+    #[must_use]
+    pub fn earns_credit(&self) -> bool {
+        !self.model.is_borrowed && self.is_lesson_answered()
+    }
+
+    fn is_lesson_answered(&self) -> bool {
         let lesson = self.model.lesson.as_ref();
         let progress = lesson.and_then(|lesson| lesson.progress(&self.history));
         progress.is_none_or(|progress| {

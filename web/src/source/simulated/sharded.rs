@@ -164,6 +164,11 @@ impl Driver<Sharded> {
         self.focus().name(self.state().cluster.map())
     }
 
+    /// The group that the user has selected, unless the logs follow a key.
+    pub fn chosen_group(&self) -> Option<String> {
+        matches!(self.focus(), Focus::Group(_)).then(|| self.focused_name().to_string())
+    }
+
     pub fn set_focus(&mut self, focus: Focus) {
         self.model.focus = focus;
     }

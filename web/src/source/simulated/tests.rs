@@ -62,10 +62,10 @@ fn a_step_that_finds_nothing_records_nothing() {
 #[test]
 fn a_lesson_is_answered_once_a_choice_is_made() {
     let mut driver = Driver::of_lesson("cold-start").unwrap();
-    assert!(!driver.is_lesson_answered());
+    assert!(!driver.earns_credit());
     let choose = LessonCommand::ChooseAnswer(0);
     driver.handle_lesson_command(&choose).unwrap();
-    assert!(driver.is_lesson_answered());
+    assert!(driver.earns_credit());
 }
 
 #[test]
@@ -95,5 +95,60 @@ fn an_unknown_caption_leaves_a_lesson_or_challenge_at_its_beginning() {
         let before = driver.recording();
         assert!(driver.jump_to_caption("missing").is_err());
         assert_eq!(driver.recording(), before);
+    }
+}
+
+#[test]
+fn only_the_readers_own_work_earns_credit() {
+    let opened = |author: &Driver| {
+        let mut driver = playground();
+        assert_eq!(driver.open(&author.recording()), None);
+        driver.mark_borrowed();
+        driver
+    };
+    let choose = LessonCommand::ChooseAnswer(0);
+    let mut author = Driver::of_lesson("cold-start").unwrap();
+    // A teacher's link to the start of a lesson has no work in it.
+    let mut student = opened(&author);
+    student.handle_lesson_command(&choose).unwrap();
+    assert!(student.earns_credit());
+    assert!(!opened(&student).earns_credit());
+
+    author = Driver::of_lesson("two-crowns").unwrap();
+    author.act(SimAction::Isolate(1)).unwrap();
+    while author
+        .lesson()
+        .unwrap()
+        .challenge
+        .unwrap()
+        .verdict
+        .is_none()
+    {
+        author.forward();
+    }
+    assert!(author.earns_credit());
+    let mut viewer = opened(&author);
+    viewer.act(SimAction::Heal).unwrap();
+    assert!(!viewer.earns_credit(), "the challenge was already solved");
+    viewer.seek(viewer.lesson().unwrap().challenge.unwrap().start);
+    viewer.forward();
+    assert!(!viewer.earns_credit(), "a replay is no work");
+    viewer.act(SimAction::Isolate(2)).unwrap();
+    assert!(viewer.earns_credit());
+}
+
+#[test]
+fn a_branch_reopens_where_it_was_left() {
+    let mut driver = playground();
+    let end = driver.history().end();
+    driver.seek(end / 2);
+    driver.act(SimAction::Crash(1)).unwrap();
+    driver.forward();
+    driver.forward();
+    driver.back();
+    let left_at = driver.history().position();
+    for (branch, position) in [(0, end), (1, left_at), (0, end)] {
+        driver.navigate(&Action::Branch(branch));
+        assert_eq!(driver.history().position(), position);
     }
 }

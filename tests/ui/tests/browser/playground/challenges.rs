@@ -1,8 +1,8 @@
 //! Challenges: solving one with the visible buttons, sharing the solution, and getting help.
 
-use super::helpers::{open_stage, open_url, script_text, speed_up};
+use super::helpers::{open_stage, open_url, reload, script_text, speed_up};
 use super::lessons::finish_lesson;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use raftwerk_tests::Viewport;
 
 #[tokio::test]
@@ -27,9 +27,18 @@ async fn solved_challenge_can_be_shared() -> Result<()> {
         .await?;
     browser.click("#challenge-link").await?;
     browser.wait_for("return !!window.copied").await?;
+    let completed = "return localStorage['raftwerk-lessons']";
+    ensure!(browser.script(completed).await? == "two-crowns");
     let link = script_text(&browser, "localStorage.clear(); return copied").await?;
     browser.goto("about:blank").await?;
     browser.goto(&link).await?;
+    browser.find(".challenge[data-standing=solved]").await?;
+    // The solution stays someone else's in the viewer's own browser history.
+    browser.press(",").await?;
+    browser.wait_for("return history.state !== null").await?;
+    reload(&browser).await?;
+    browser.find(".challenge").await?;
+    browser.press("End").await?;
     browser.find(".challenge[data-standing=solved]").await?;
     browser.click("#challenge-next").await?;
     browser.wait_for_text("#lesson h2", "Stop four").await?;
@@ -41,7 +50,7 @@ async fn solved_challenge_can_be_shared() -> Result<()> {
     browser.wait_for_text(".toast", "does not allow").await?;
     browser.click("#lesson-leave").await?;
     browser
-        .find("[data-challenge=two-crowns][data-done=true]")
+        .find("[data-challenge=two-crowns][data-done=false]")
         .await?;
     browser.ensure_no_console_errors().await
 }
@@ -51,7 +60,13 @@ async fn hints_lead_to_a_solution_and_back_to_the_challenge() -> Result<()> {
     let (mut browser, _server) = open_stage(Viewport::PHONE, "?lesson=first-bug").await?;
     for hint in ["how many nodes", "two pairs"] {
         browser.click("#challenge-hint").await?;
-        browser.wait_for_text(".clue", hint).await?;
+        browser.wait_for_text("#lesson .telling", hint).await?;
+    }
+    // A double click on the last hint opens nothing more, and a reload keeps both hints.
+    browser.click("#challenge-hint").await?;
+    reload(&browser).await?;
+    for text in ["One line of this Raft", "how many nodes", "two pairs"] {
+        browser.wait_for_text("#lesson .telling", text).await?;
     }
     browser.click("#challenge-solution").await?;
     browser.find("#lesson-do").await?;

@@ -85,6 +85,22 @@ async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
     browser.ensure_no_console_errors().await
 }
 
+#[tokio::test]
+async fn highlighted_button_waits_for_an_answer() -> Result<()> {
+    let (mut browser, _server) = open_stage(Viewport::DESKTOP, "?lesson=split-vote").await?;
+    let press_highlighted = "const button = document.querySelector('#lesson .primary:not(#lesson-next), #lesson-skip'); \
+        button?.click(); return !button";
+    browser.wait_for(press_highlighted).await?;
+    browser.find("#lesson .ask.open").await?;
+    browser.find("#lesson .onward").await?;
+    browser.click("#lesson .ask button").await?;
+    browser.find("#lesson .primary").await?;
+    browser.wait_for(press_highlighted).await?;
+    let completed = "return localStorage['raftwerk-lessons'] === 'split-vote'";
+    browser.wait_for(completed).await?;
+    browser.ensure_no_console_errors().await
+}
+
 /// Skip only speeds playback up and omits no event, so every lesson must reach its last caption.
 #[tokio::test]
 async fn every_lesson_finishes() -> Result<()> {
@@ -117,13 +133,18 @@ async fn fork_replays_from_its_branch_point() -> Result<()> {
     let (mut browser, _server) =
         open_playground_with(Viewport::DESKTOP, "&lesson=figure-8").await?;
     advance_to_caption(&browser, "(c)").await?;
+    browser.click("#lesson .ask button").await?;
     browser.click("#lesson .way").await?;
-    for stop in ["(e)", "only two of five votes", "has survived"] {
-        advance_to_caption(&browser, stop).await?;
-    }
+    // This ending has its own question, which the earlier choice does not answer.
+    advance_to_caption(&browser, "(e)").await?;
+    browser
+        .wait_for_text("#lesson .ask.open", "can S5 win")
+        .await?;
+    advance_to_caption(&browser, "only two of five votes").await?;
     browser
         .wait_for_text("#lesson [data-right='true']", "No")
         .await?;
+    advance_to_caption(&browser, "has survived").await?;
     browser.ensure_no_console_errors().await
 }
 
@@ -179,6 +200,7 @@ async fn lessons_are_read_in_german() -> Result<()> {
     browser
         .wait_for_text("#lessons h2", "Die Einführung")
         .await?;
+    ensure!(browser.client.title().await?.contains("beobachten"));
     browser.click("[data-lesson='split-vote']").await?;
     browser.wait_for_text("#play", "Abspielen").await?;
     finish_lesson(&browser).await?;

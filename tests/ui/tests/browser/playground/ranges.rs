@@ -510,3 +510,20 @@ async fn short_phone_shows_the_newest_sentence_and_its_reason() -> Result<()> {
     wait_until_uncovered(&browser, ".feed .reason.open").await?;
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn link_keeps_the_selected_group() -> Result<()> {
+    let (mut browser, _server) = super::helpers::open_url(Viewport::DESKTOP, "?ranges").await?;
+    browser
+        .find("#group")
+        .await?
+        .select_by_value("carts")
+        .await?;
+    browser
+        .wait_for("return location.search.includes('group=carts')")
+        .await?;
+    super::helpers::reload(&browser).await?;
+    let is_selected = "return document.getElementById('group')?.value === 'carts'";
+    browser.wait_for(is_selected).await?;
+    browser.ensure_no_console_errors().await
+}
