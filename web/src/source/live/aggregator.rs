@@ -61,8 +61,8 @@ pub struct Aggregator {
     newest_item_at: u64,
     /// When the last batch of items arrived over a WebSocket.
     batch_arrived_at: u64,
-    /// Whether the reports come from a stream, which leaves out routine ones on purpose. Skipped
-    /// report numbers then do not mean that reports were lost.
+    /// Whether the server left routine reports out of the last batch on purpose. Skipped report
+    /// numbers then do not mean that reports were lost.
     is_sampled: bool,
     /// Whether the stream comes from a supervisor, the process that runs all nodes of a local
     /// cluster.
@@ -85,9 +85,9 @@ impl Aggregator {
     }
 
     /// Must be called before the items of a WebSocket message that arrived at `now` are handled.
-    pub fn on_batch(&mut self, now: u64) {
+    pub fn on_batch(&mut self, now: u64, is_sampled: bool) {
         self.batch_arrived_at = now;
-        self.is_sampled = true;
+        self.is_sampled = is_sampled;
     }
 
     /// When the newest report of any node was made.

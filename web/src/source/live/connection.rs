@@ -263,7 +263,7 @@ fn start_backfill(inner: &Rc<Inner>, since: u64) {
 
 fn apply_batch(inner: &Inner, batch: Batch) {
     let mut aggregator = inner.aggregator.borrow_mut();
-    aggregator.on_batch(browser_now());
+    aggregator.on_batch(browser_now(), batch.is_batch);
     for (at, item) in batch.items {
         match item {
             Item::Supervisor(item) => aggregator.on_item(at, item),

@@ -114,7 +114,7 @@ fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
     match event {
         SocketEvent::Message(message) => {
             let mut aggregator = inner.aggregator.borrow_mut();
-            aggregator.on_batch(browser_now());
+            aggregator.on_batch(browser_now(), message.is_batch);
             for (at, item) in message.items {
                 if let Item::Node(report) = item
                     && report.node == node

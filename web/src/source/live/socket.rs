@@ -112,7 +112,9 @@ impl Socket {
                 let _ = receiver.close();
                 return;
             }
-            request_batch();
+            if batch.is_batch {
+                request_batch();
+            }
             on_message(SocketEvent::Message(batch));
         });
         // An error is always followed by a close.

@@ -549,10 +549,10 @@ fn delayed_processing_does_not_mark_a_node_silent() {
     let mut aggregator = Aggregator::default();
     let second = 1_000_000;
     // Reports from seconds 1 and 2 reach the browser together, at second 20.
-    aggregator.on_batch(20 * second);
+    let is_sampled = false;
+    aggregator.on_batch(20 * second, is_sampled);
     aggregator.on_report(second, numbered_report(1, state_report(1, 1, Role::Leader)));
-    let gap = ReportKind::Gap { from: 2, to: 8 };
-    aggregator.on_report(2 * second, report(1, BOOT, 0, gap));
+    aggregator.on_report(2 * second, numbered_report(9, timeout_event(1, None)));
     let card = &aggregator.view(20 * second, WITHOUT_DETAILS).nodes[0];
     assert_eq!((card.condition, card.age), (NodeCondition::Up, 19 * second));
     let (_, history) = aggregator.history().nodes().next().unwrap();
@@ -687,7 +687,7 @@ fn conditions_of_killed_leader(read_delay: u64, move_delay: u64) -> [Option<Cond
     };
     let mut aggregator = Aggregator::default();
     aggregator.on_report(killed, state(2, killed, 1, 1));
-    aggregator.on_batch(killed + read_delay);
+    aggregator.on_batch(killed + read_delay, true);
     aggregator.on_report(killed, state(1, killed, 1, 1));
     aggregator.on_disconnect(killed + read_delay + move_delay);
     let ReportKind::Event(mut refusal) = timeout_event(1, None) else {
