@@ -126,6 +126,12 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
         input.set_value("");
     });
     html! { <>
+        if can_record {
+            <label class="check">
+                <input id="record-data" type="checkbox" />
+                <span>{ t!("replay.save_with_data") }</span>
+            </label>
+        }
         <div class="row">
             if props.caps.is_simulated() {
                 <button id="save-run" onclick={save}>{ t!("share.save") }</button>
@@ -135,12 +141,6 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
             <button onclick={choose}>{ t!("share.open") }</button>
             <input id="open-run" type="file" hidden=true ref={input} {onchange} />
         </div>
-        if can_record {
-            <label class="check">
-                <input id="record-data" type="checkbox" />
-                <span>{ t!("replay.save_with_data") }</span>
-            </label>
-        }
         <p class="soft">{ t!("share.drop") }</p>
     </> }
 }
