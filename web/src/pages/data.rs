@@ -90,7 +90,7 @@ impl DataProps {
         };
         html! { <>
             if self.past {
-                { button("data-to-now", t!("live.back_to_now"), Some(self.dispatch.reform(|_| Action::End))) }
+                <button class="to-now" onclick={self.dispatch.reform(|_| Action::End)}>{ t!("live.back_to_now") }</button>
             } else {
                 { button(id, t!("lock.unlock"), Some(self.dispatch.reform(|_| Action::Unlock(true)))) }
             }
