@@ -65,7 +65,7 @@ pub use history::timeline::{
     Observation, Observations, Observed, Span, SplitVote, Timeline, TimelineMarker,
     TimelineMarkerKind,
 };
-pub use history::trail::{state_hashes, state_hashes_digest};
+pub use history::trail::state_hashes;
 pub use history::{
     BranchInfo, History, HistoryError, MAX_POSITION, MessageCache, MessageInFlight, MessageOutcome,
     Simulation, TracedMessage,

@@ -2,7 +2,7 @@
 
 use crate::lessons::{file_in, play_to_next_stop};
 use raftwerk_sim::scenario::Lesson;
-use raftwerk_sim::{Action, History, Recording, Setup, World, heal};
+use raftwerk_sim::{Action, History, Setup, World, heal};
 use raftwerk_wire::view::{EntryView, OperationView};
 
 /// Performs scenario commands, and then runs for this many milliseconds. `ask 1 at 2: ...` sends a
@@ -116,17 +116,6 @@ fn random_runs_pass_every_check() {
         world.main_mut().check_everything();
         assert_eq!(world.main().violation(), None, "seed {seed}");
     }
-}
-
-#[test]
-fn a_released_link_with_the_paper_rules_keeps_its_hash() {
-    // The encoded run from a link that an earlier release created. It must still replay to the same
-    // state.
-    let token = "2BaqeAUd7InN3aXRjaGVzIjp7ImNoZWNrX3F1b3J1bSI6ZmFsc2UsInByZV92b3RlIjpmYWxzZSwic3RpY2tp\
-        bmVzcyI6ZmFsc2V9fQEAAUaCzBoWAQUAAXgBMQCGAQABhgHQqiPLkrqhDwAAtv1eXw";
-    let history = History::of(&Recording::from_token(token).unwrap());
-    assert_eq!(history.position(), 134);
-    assert_eq!(history.hash(), 0x7261_ad3a_f42e_894b);
 }
 
 /// Plays a lesson until it shows the caption with this key, and returns each log's terms.

@@ -14,13 +14,14 @@ fn generate(setup: Setup) -> Outcome {
 fn assert_link_replays(run: &Run) {
     let decoded = Run::from_token(&run.to_token()).expect("the link is valid");
     assert_eq!(&decoded, run);
-    // The claim is the violation, event number and state hash that the link records.
+    // The claim is the violation, event number and fingerprint that the link records.
     let claim = run.claim.as_ref().expect("the run has a violation");
-    let history = History::of_run(&decoded);
+    let mut history = History::of_run(&decoded);
     assert_eq!(
-        (history.position(), history.hash()),
-        (claim.event, claim.hash)
+        (history.position(), history.fingerprint().into()),
+        (claim.event, claim.fingerprint)
     );
+    assert!(history.confirms(claim));
     // Most violations recur during the replay. One that is found only by the checks after a run does
     // not, and the replay must then have reached the end of the run.
     if let Some(violation) = history.world().main().violation() {

@@ -4,15 +4,15 @@
 //! result with `dump`.
 
 use anyhow::{Context, Result, ensure};
+use raftwerk_sim::{History, Recording};
 use raftwerk_tests::{FileServer, Process, dist, until_true};
 use std::fs;
 use std::process::Command;
 
-/// A run with two leaders, saved by release 0.5.0, and its state hash.
+/// A run with two leaders, saved by release 0.5.0.
 const RUN: &str = "2BaqeAVh7InBhcGVyX2xvZyI6dHJ1ZSwic3dpdGNoZXMiOnsiY2hlY2tfcXVvcnVtIjpmYWxzZSwicHJlX3ZvdGUiOmZhbHNl\
     LCJzdGlja2luZXNzIjpmYWxzZX19AgADMv-0FBYBBQABeAE0TuT8Fw0CAgQFAwECA0_k_BcWAQUAAXgBNQCTFgEA7AEB7QGkzDwWAQEAAXgB\
     NgCuFgEBhgK0tkCF4_yKBgAAgOS35g";
-const HASH: &str = "8bab17ba615f3185";
 
 const SCRIPT: &str = r"
     const ui = frames[0], all = css => [...ui.document.querySelectorAll(css)];
@@ -61,6 +61,10 @@ async fn firefox_replays_a_link_and_commits_a_write() -> Result<()> {
         reached.await.with_context(|| firefox.output())?;
     }
     let output = firefox.output();
-    ensure!(output.contains(&format!("replayed to {HASH}")), "{output}");
+    let hash = History::of(&Recording::from_token(RUN)?).hash();
+    ensure!(
+        output.contains(&format!("replayed to {hash:016x}")),
+        "{output}"
+    );
     Ok(())
 }

@@ -147,7 +147,7 @@ mod tests {
         // Each case replaces `old` with `new` in the valid file.
         for (old, new, reason) in [
             // A newer file version.
-            (": 2,", ": 3,", "cannot play"),
+            (": 2,", ": 4,", "cannot play"),
             ("scaling", "other", "unknown lesson"),
             (r#""event": 1,"#, "", "event number"),
             (r#""event": 4,"#, "", "event number"),

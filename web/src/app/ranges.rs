@@ -116,7 +116,7 @@ impl App {
         }
         let mut driver = Driver::of_link(link);
         driver.play(playing.unwrap_or(driver.playing()));
-        let warning = link.warning(driver.history().hash());
+        let warning = link.warning(driver.history().fingerprint());
         self.shared.borrow_mut().set_sharded(driver);
         warning.map(String::from)
     }

@@ -255,16 +255,27 @@ impl<S: Simulation> History<S> {
         self.world.hash()
     }
 
-    /// State hash after an event of a branch.
-    pub fn hash_at(&mut self, branch: usize, event: u64) -> u64 {
+    /// The [fingerprint](Simulation::fingerprint) at the current position.
+    #[must_use]
+    pub fn fingerprint(&self) -> u32 {
+        self.world.fingerprint()
+    }
+
+    /// Reads the state after an event of a branch, and returns to the current position.
+    pub(crate) fn read_at<T>(
+        &mut self,
+        branch: usize,
+        event: u64,
+        read: impl FnOnce(&S) -> T,
+    ) -> T {
         let original_branch = self.branch();
         let original_position = self.position();
         self.switch(branch);
         self.seek(event);
-        let hash = self.hash();
+        let result = read(&self.world);
         self.switch(original_branch);
         self.seek(original_position);
-        hash
+        result
     }
 
     /// A summary of the current branch.

@@ -38,8 +38,9 @@ pub const MAX_ANNOTATION_CHARS: usize = 500;
 const MAX_TOKEN: usize = 1 << 20;
 const MAX_ACTIONS: u64 = 100_000;
 pub(crate) const MAX_ANNOTATIONS: usize = 100;
-/// The format version, which is also a token's first character.
-const VERSION: u8 = 2;
+/// The format version, which is also a token's first character. Version 2 has the same layout, with
+/// state hashes in place of the fingerprints.
+const VERSION: u8 = 3;
 
 /// A saved run. `S` is its setup, possibly packed, and `A` is its action type.
 ///
@@ -114,9 +115,17 @@ pub struct SavedPosition {
     pub event: Option<u64>,
     /// The time in microseconds.
     pub at: u64,
-    /// The low 32 bits of the state hash, or 0 if unknown. Detects a replay that diverges.
-    #[serde(default)]
-    pub hash: u32,
+    /// The [fingerprint](crate::Simulation::fingerprint), or 0 if it is unknown.
+    #[serde(default, rename = "hash")]
+    pub fingerprint: u32,
+}
+
+impl SavedPosition {
+    /// Whether a replay with this fingerprint may show what the author saw.
+    #[must_use]
+    pub fn allows(&self, fingerprint: u32) -> bool {
+        [0, fingerprint].contains(&self.fingerprint)
+    }
 }
 
 /// A user's note, which is shown when playback reaches its position.
@@ -174,6 +183,17 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
     pub fn decode(token: &str) -> Result<Self, RecordingError> {
         let bytes = decode_token(token).ok_or(RecordingError::Corrupt)?;
         postcard::from_bytes(&bytes).map_err(|_| RecordingError::Undecodable)
+    }
+
+    /// Marks the fingerprints as unknown. Formats before version 3 have hashes of private state in
+    /// their place, which only the release that wrote them can compute.
+    #[must_use]
+    pub fn without_fingerprints(mut self) -> Self {
+        self.position.fingerprint = 0;
+        if let Some(claim) = &mut self.claim {
+            claim.fingerprint = 0;
+        }
+        self
     }
 
     /// Checks that the branches are consistent and, taken together, within these limits.
@@ -282,9 +302,10 @@ impl Recording {
         // The first character is the format version.
         let recording = match token.chars().next() {
             _ if token.len() > MAX_TOKEN => return Err(RecordingError::TokenTooLong),
-            Some('1') => v1::from_token(&token[1..])?,
-            Some('2') => Recording::unpack(&token[1..])?,
-            Some('3'..='9') => return Err(RecordingError::NewerVersion),
+            Some('1') => v1::from_token(&token[1..])?.without_fingerprints(),
+            Some('2') => Recording::unpack(&token[1..])?.without_fingerprints(),
+            Some('3') => Recording::unpack(&token[1..])?,
+            Some('4'..='9') => return Err(RecordingError::NewerVersion),
             _ => return Err(RecordingError::InvalidToken),
         };
         recording.validate()?;
@@ -327,11 +348,12 @@ impl Recording {
             return Recording::from_token(text);
         }
         let file: Value = serde_json::from_str(text).map_err(RecordingError::malformed_json)?;
-        if file["version"].as_u64() > Some(VERSION.into()) {
+        let version = file["version"].as_u64();
+        if version > Some(VERSION.into()) {
             return Err(RecordingError::NewerVersion);
         }
         // Files in format version 1 have no branches.
-        let recording = if file.get("branches").is_some() {
+        let mut recording = if file.get("branches").is_some() {
             let file: Recording<Value> =
                 serde_json::from_str(text).map_err(RecordingError::malformed_json)?;
             let setup = changes::from_json(&file.setup)?;
@@ -339,6 +361,9 @@ impl Recording {
         } else {
             v1::from_json(text)?
         };
+        if version < Some(VERSION.into()) {
+            recording = recording.without_fingerprints();
+        }
         recording.validate()?;
         Ok(recording)
     }

@@ -4,8 +4,9 @@ use super::{History, MAX_POSITION, Simulation};
 use crate::history::recording::{
     Annotation, RecordedAction, RecordedBranch, Recording, SavedPosition,
 };
-use crate::history::run::{PANIC, Run};
+use crate::history::run::{Claim, PANIC, Run};
 use crate::world::World;
+use crate::world::checks::is_found_by_replay;
 
 /// Event limit between two actions that have a time but no event number.
 const MAX_EVENTS: u64 = 2_000_000;
@@ -27,6 +28,24 @@ impl History {
     #[must_use]
     pub fn of_run(run: &Run) -> History {
         History::of(&run.clone().into())
+    }
+
+    /// Whether the root branch reaches the claimed event in the claimed state, and has failed the
+    /// claimed check by then. A check that only the test tools run is taken on trust.
+    pub fn confirms(&mut self, claim: &Claim) -> bool {
+        let root = 0;
+        self.read_at(root, claim.event, |world| {
+            // A tool rechecks every log at the end of its run.
+            let mut world = world.clone();
+            world.main_mut().check_everything();
+            let main = world.main();
+            let fails_check = main
+                .violation()
+                .is_some_and(|found| found.check == claim.check);
+            main.events() == claim.event
+                && claim.allows(main.fingerprint().into())
+                && (fails_check || !is_found_by_replay(&claim.check))
+        })
     }
 }
 
@@ -62,7 +81,7 @@ impl<S: Simulation> History<S> {
                 branch: self.current,
                 event: Some(self.position()),
                 at: self.now(),
-                hash: self.hash() as u32,
+                fingerprint: self.fingerprint(),
             },
             setup,
             claim: None,

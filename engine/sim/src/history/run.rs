@@ -22,8 +22,17 @@ pub struct Claim {
     pub detail: String,
     /// The failing event, or the last event before a panic.
     pub event: u64,
-    /// The state hash after that event.
-    pub hash: u64,
+    /// The [fingerprint](GroupView::fingerprint) after that event, or 0 if it is unknown.
+    #[serde(rename = "hash")]
+    pub fingerprint: u64,
+}
+
+impl Claim {
+    /// Whether a replay with this fingerprint may be the claimed run.
+    #[must_use]
+    pub fn allows(&self, fingerprint: u64) -> bool {
+        [0, fingerprint].contains(&self.fingerprint)
+    }
 }
 
 /// A linear run: everything that is needed to replay it.
@@ -81,7 +90,7 @@ impl Run {
             check: violation.check.to_string(),
             detail: violation.detail.clone(),
             event: group.events(),
-            hash: group.hash(),
+            fingerprint: group.fingerprint().into(),
         });
         Run {
             setup,
@@ -136,7 +145,7 @@ mod tests {
                 check: "One vote per term".into(),
                 detail: "seen".into(),
                 event: 12,
-                hash: u64::MAX,
+                fingerprint: u32::MAX.into(),
             }),
         }
     }
@@ -149,7 +158,7 @@ mod tests {
             assert_eq!(Run::from_token(&token).as_ref(), Ok(&run));
             let link = format!("http://127.0.0.1:7878/?mode=playground{URL_FRAGMENT}{token}");
             assert_eq!(Run::from_token(&link).as_ref(), Ok(&run));
-            let file = serde_json::to_string_pretty(&run).unwrap();
+            let file = Recording::from(run.clone()).to_file();
             for text in [file, token] {
                 let read = Recording::from_file(text.as_bytes());
                 assert_eq!(read.map(|read| read.run()).as_ref(), Ok(&run));

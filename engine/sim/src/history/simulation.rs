@@ -34,8 +34,11 @@ pub trait Simulation: Clone {
     /// Why the action is impossible. The state is unchanged.
     fn act_at(&mut self, action: &Self::Action, at: u64) -> Result<(), ActionError>;
 
-    /// A hash of the state that is equal on every platform.
+    /// A hash of the state that is equal on every platform, but not in every release.
     fn hash(&self) -> u64;
+
+    /// A nonzero digest of the visible state that is equal in every release.
+    fn fingerprint(&self) -> u32;
 
     /// A copy to replay from.
     #[must_use]
@@ -85,6 +88,10 @@ impl Simulation for World {
 
     fn hash(&self) -> u64 {
         self.main().hash()
+    }
+
+    fn fingerprint(&self) -> u32 {
+        self.main().fingerprint()
     }
 
     fn checkpoint(&self) -> World {

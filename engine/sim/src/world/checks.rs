@@ -35,7 +35,7 @@ pub(crate) use adaptive::longest_timeout;
 use global_log::GlobalLog;
 use leader::LeaderState;
 use list::ALL;
-pub(crate) use list::Check;
+pub(crate) use list::{Check, is_found_by_replay};
 pub(crate) use node::NodeSummary;
 pub use oracle::ModelChange;
 use oracle::Oracle;

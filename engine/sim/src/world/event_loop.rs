@@ -55,7 +55,7 @@
 //! |---|---|
 //! | Events run in order of time, and ties in the order of scheduling. | `queue::tests` |
 //! | The setup and the actions determine the run on every platform: nothing uses real time, threads, floats or hash maps. | `world::same_seed_gives_same_run` |
-//! | A release never changes a run's state hashes, because links store them. Even the order of random draws and of `schedule_*` calls is fixed. | `world::random_runs_keep_their_hashes_from_e3c4c09` |
+//! | A release never changes a run's events, because links place actions by event number. Even the order of random draws and of `schedule_*` calls is fixed. | `world::random_runs_keep_their_fingerprints`, `released_links` |
 //! | Each kind of randomness has its own stream, so enabling a fault class shifts no other draws. | `hosts::host::fault_class_does_not_shift_other_streams` |
 //! | Tracing does not change the run. | `world::tracing_does_not_change_a_run` |
 //! | A rejected action changes nothing. | `world::invalid_actions_change_nothing` |

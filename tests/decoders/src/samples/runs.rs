@@ -82,7 +82,7 @@ pub fn runs() -> Samples {
             check: "Election safety".to_string(),
             detail: "two leaders".to_string(),
             event: 12,
-            hash: 13,
+            fingerprint: 13,
         }),
     };
     let played = Recording::from(manual.clone());

@@ -136,7 +136,7 @@ impl Outcome {
     }
 
     /// A single-group run in the playground's format. Only the outcome of a replay has the event numbers
-    /// and hash that the playground will compute.
+    /// and fingerprint that the playground will compute.
     #[must_use]
     pub fn playground_run(&self) -> Option<Run> {
         let mut run = self.run.clone()?;
@@ -146,16 +146,15 @@ impl Outcome {
             .as_ref()
             .filter(|violation| violation.check == PANIC)
         {
-            // A run's claim is the failure and the state hash that a replay is expected to reach.
-            // The hash is not known yet, so replay the run up to the claimed event to compute it.
+            // The fingerprint is not known yet, so replay the run up to the claimed event.
             run.claim = Some(Claim {
                 check: PANIC.into(),
                 detail: panic.detail.clone(),
                 event: panic.event.saturating_sub(1),
-                hash: 0,
+                fingerprint: 0,
             });
-            let hash = catch_panic(|| History::of_run(&run).hash());
-            run.claim.as_mut()?.hash = hash.unwrap_or_default();
+            let fingerprint = catch_panic(|| History::of_run(&run).fingerprint());
+            run.claim.as_mut()?.fingerprint = fingerprint.unwrap_or_default().into();
         }
         Some(run)
     }

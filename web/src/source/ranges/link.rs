@@ -26,9 +26,10 @@ pub const URL_FRAGMENT: &str = "#ranges=";
 pub const MAX_ACTIONS: u64 = 200;
 pub const MAX_RECORDED_TICKS: u64 = 3 * MAX_TICKS;
 /// The format version, which is the first character of a run's token in a URL. Version 1 had no
-/// such prefix, but its tokens all begin with `M`, so the two cannot be confused.
-const VERSION: char = '2';
-const FILE_VERSION: u64 = 2;
+/// such prefix, but its tokens all begin with `M`, so the two cannot be confused. Version 2
+/// has state hashes in place of the fingerprints.
+const VERSION: char = '3';
+const FILE_VERSION: u64 = 3;
 /// Separates the fields of an action. The UI accepts no control characters.
 const FIELD_SEPARATOR: &str = "\t";
 
@@ -123,10 +124,12 @@ impl Link {
         let is_punctuation = |ch: char| !ch.is_ascii_alphanumeric() && ch != '-' && ch != '_';
         let token = token.split(is_punctuation).next().unwrap_or_default();
         let unsupported = || UserError::new(t!("ranges.unsupported-run"));
+        let decode_run = || Recording::decode(&token[1..]).map_err(UserError::new);
         let run = match token.chars().next() {
-            Some(VERSION) => Recording::decode(&token[1..]).map_err(UserError::new)?,
+            Some(VERSION) => decode_run()?,
+            Some('2') => decode_run()?.without_fingerprints(),
             // A newer release wrote this token.
-            Some('3'..='9') => return Err(unsupported()),
+            Some('4'..='9') => return Err(unsupported()),
             // Version 1 has no prefix.
             _ => {
                 let bytes =
@@ -134,7 +137,7 @@ impl Link {
                 link_v1::convert(&String::from_utf8_lossy(&bytes)).ok_or_else(unsupported)?
             }
         };
-        let is_from_version_1 = !token.starts_with(VERSION);
+        let is_from_version_1 = !token.starts_with(['2', VERSION]);
         Link::validated(run, is_from_version_1)
     }
 
@@ -167,7 +170,10 @@ impl Link {
             _ if file["version"].as_u64() > Some(FILE_VERSION) => {
                 Err(UserError::new(t!("ranges.unsupported-run")))
             }
-            Ok(run) => {
+            Ok(mut run) => {
+                if file["version"].as_u64() < Some(FILE_VERSION) {
+                    run = run.without_fingerprints();
+                }
                 let is_from_version_1 = false;
                 Link::validated(run, is_from_version_1)
             }
@@ -203,15 +209,15 @@ impl Link {
         })
     }
 
-    /// A warning if the opened run may differ from what the link's author saw. `hash` is the state
-    /// hash after replaying the link, which stores the low 32 bits of the author's hash.
+    /// A warning if the opened run, which has this fingerprint, may differ from what the link's
+    /// author saw.
     #[must_use]
-    pub fn warning(&self, hash: u64) -> Option<&'static str> {
+    pub fn warning(&self, fingerprint: u32) -> Option<&'static str> {
         if self.is_from_version_1 {
             return Some(t!("ranges.migrated-link"));
         }
-        let authors_hash = self.run.as_ref()?.position.hash;
-        (authors_hash != hash as u32).then(|| t!("app.replay-differs"))
+        let position = self.run.as_ref()?.position;
+        (!position.allows(fingerprint)).then(|| t!("app.replay-differs"))
     }
 }
 

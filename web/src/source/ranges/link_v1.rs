@@ -64,9 +64,7 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
     recording.branches[0].end = end + total_delay;
     recording.position.event = Some(position);
     recording.position.at = position * TICK;
-    // The stored state hash does not apply to the converted run.
-    recording.position.hash = 0;
-    Some(recording)
+    Some(recording.without_fingerprints())
 }
 
 /// The number of ticks until the cluster is ready for an action, or 0 if waiting does not help.
@@ -118,7 +116,7 @@ mod tests {
         let token = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
         let link = Link::from_token(token).unwrap();
         let driver = Driver::of_link(&link);
-        let warning = link.warning(driver.history().hash()).unwrap();
+        let warning = link.warning(driver.history().fingerprint()).unwrap();
         assert!(warning.contains("timing may differ"));
         assert_eq!(driver.history().position(), 153);
         let map = driver.state().cluster.map();

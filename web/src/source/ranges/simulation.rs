@@ -6,6 +6,7 @@ use super::labels::action_label;
 use super::link::Operation;
 use super::state::State;
 use super::views::{group_ids, leader_node};
+use raftwerk_core::StableHasher;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::TimelineMarkerKind::{Commit, Fault};
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
@@ -13,6 +14,7 @@ use raftwerk_sim::{Action as SimAction, ActionError, MarkSubject, Note, Simulati
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::MAIN_GROUP;
 use raftwerk_wire::view::NodeCondition;
+use std::hash::Hasher;
 use std::rc::Rc;
 
 /// The timeline records a lane for each node in each group. A lane's ID is its group times this
@@ -59,6 +61,15 @@ impl Simulation for State {
         self.cluster.groups().fold(self.tick, |hash, group| {
             hash.rotate_left(7) ^ self.cluster.group(group).hash()
         })
+    }
+
+    fn fingerprint(&self) -> u32 {
+        let mut hasher = StableHasher::new();
+        hasher.write_u64(self.tick);
+        for group in self.cluster.groups() {
+            hasher.write_u32(self.cluster.group(group).fingerprint());
+        }
+        (hasher.finish() as u32).max(1)
     }
 
     fn memory_estimate(&self) -> u64 {

@@ -40,13 +40,9 @@ impl Driver {
         };
         self.playhead = at as f64;
         self.clamp_playhead();
-        // A recording from a command-line tool may claim that the run violates a check at some
-        // event. Trust the claim only if this replay reaches the same state hash at that event.
-        let original_branch = 0;
-        let confirmed_claim = recording
-            .claim
-            .as_ref()
-            .filter(|claim| self.history.hash_at(original_branch, claim.event) == claim.hash);
+        // A recording from a command-line tool may claim that the run violates a check.
+        let claim = recording.claim.as_ref();
+        let confirmed_claim = claim.filter(|claim| self.history.confirms(claim));
         self.model.reported_violation = confirmed_claim.cloned();
         if let Some(saved) = &recording.lesson {
             // The lesson may have changed since the run was recorded. Use the first of its released
@@ -56,9 +52,7 @@ impl Driver {
         }
         self.refresh();
         let claim_differs = recording.claim.is_some() && confirmed_claim.is_none();
-        // The recording stores the low 32 bits of the state hash, or 0 if the hash is unknown.
-        let state_differs = position.hash != 0 && position.hash != self.history.hash() as u32;
-        if claim_differs || state_differs {
+        if claim_differs || !position.allows(self.history.fingerprint()) {
             return Some(t!("app.replay-differs").to_string());
         }
         if recording.lesson.is_some() && self.model.lesson.is_none() {

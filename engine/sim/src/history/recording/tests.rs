@@ -118,8 +118,8 @@ fn corrupt_tokens_are_detected() {
 #[test]
 fn invalid_recordings_are_explained() {
     let token = sample_recording().to_token();
-    // A token starts with its format version, which is currently 2.
-    let newer = format!("3{}", &token[1..]);
+    // A token starts with its format version, which is currently 3.
+    let newer = format!("4{}", &token[1..]);
     let mut missing_branch = sample_recording();
     missing_branch.position.branch = 9;
     let mut too_long = sample_recording();
@@ -132,7 +132,7 @@ fn invalid_recordings_are_explained() {
         (b"{\"text\": \"Z\xfcrich\"}", "as UTF-8"),
         (b"// by hand\n{}", "line 1 column 1"),
         (b"{\"name\": \"left-pad\"}", "missing field `setup`"),
-        (b"{\"version\": 3}", "newer version"),
+        (b"{\"version\": 4}", "newer version"),
         (newer.as_bytes(), "newer version"),
         (&token.as_bytes()[..50], "damaged"),
         (missing_branch.to_token().as_bytes(), "a branch is missing"),
@@ -156,7 +156,27 @@ fn recording_flattens_to_run() {
         .collect();
     assert_eq!(actions, ["S3 crashes"]);
     let history = History::of_run(&run);
-    assert_eq!(history.hash() as u32, recording.position.hash);
+    assert_eq!(history.fingerprint(), recording.position.fingerprint);
+}
+
+#[test]
+fn hashes_of_version_2_are_ignored() {
+    let mut recording = sample_recording();
+    recording.claim = Some(Claim {
+        check: "Election safety".into(),
+        detail: String::new(),
+        event: 1,
+        fingerprint: 7,
+    });
+    let token = format!("2{}", &recording.to_token()[1..]);
+    let file = recording
+        .to_file()
+        .replace("\"version\": 3", "\"version\": 2");
+    assert!(!recording.position.allows(1) && !recording.claim.unwrap().allows(1));
+    for text in [token, file] {
+        let read = Recording::from_file(text.as_bytes()).unwrap();
+        assert!(read.position.allows(1) && read.claim.unwrap().allows(1));
+    }
 }
 
 /// Most fields are optional in a hand-written file.

@@ -1,8 +1,8 @@
 //! Saves and restores lesson progress for links and files.
 
 use super::{Advance, Lesson, LessonStatus, Note};
-use crate::history::History;
 use crate::history::recording::LessonProgress;
+use crate::history::{History, Simulation};
 use crate::scenario::file::ScenarioFile;
 use std::sync::Arc;
 
@@ -76,7 +76,9 @@ impl Lesson {
         // may have let the run continue after the lesson ended.
         while replay.position() < end && lesson.advance_unattended(&mut replay) {}
         // If the lesson does not reach the same state as the saved run, its script has changed.
-        if replay.position() > end || history.hash_at(branch, replay.position()) != replay.hash() {
+        if replay.position() > end
+            || history.read_at(branch, replay.position(), Simulation::hash) != replay.hash()
+        {
             return None;
         }
         // Fetch the next instruction, so that a caption at this last position is shown too.

@@ -77,6 +77,15 @@ pub(crate) enum Check {
     Availability,
 }
 
+/// Whether a replay of a run's actions repeats a failure of this check. The other failures, and
+/// panics, are reported by the tool that drives the run.
+pub(crate) fn is_found_by_replay(name: &str) -> bool {
+    let needs_healing = [Check::Tickets, Check::Progress, Check::Availability];
+    ALL.iter().any(|(check, known, _)| {
+        *known == name && check.is_built_in() && !needs_healing.contains(check)
+    })
+}
+
 impl Check {
     /// Looks up a check by name.
     pub fn named(name: &str) -> Check {

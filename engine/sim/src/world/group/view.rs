@@ -7,10 +7,11 @@ use crate::world::checks::Violation;
 use crate::world::clients::Client;
 use crate::world::faults::keeps_quorum_without;
 use crate::world::node::{Node, NodeRef};
+use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Raft, StableHasher};
 use raftwerk_kv::{Keys, Store};
 use raftwerk_wire::ids::GroupId;
-
+use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 
@@ -107,7 +108,45 @@ impl<'a> GroupView<'a> {
         items.iter().map(text).collect()
     }
 
-    /// Hashes all state that affects future events. The result is platform-independent.
+    /// Identifies the moment that a user sees: the event number, the time, and each node's
+    /// condition, role, term, last entry and commit index. It is never 0, which means unknown.
+    ///
+    /// Links and saved runs store it, so it must not change. It therefore uses no derived `Hash`.
+    #[must_use]
+    pub fn fingerprint(&self) -> u32 {
+        let mut hasher = StableHasher::new();
+        hasher.write_u64(self.events);
+        hasher.write_u64(self.world.now - self.created_at);
+        for node in &self.nodes {
+            let condition = match node.condition {
+                NodeCondition::Up => 0,
+                NodeCondition::Frozen => 1,
+                NodeCondition::Crashed => 2,
+                NodeCondition::Unknown => 3,
+            };
+            let summary = node.summary;
+            let role = match summary.role {
+                Role::Follower => 0,
+                Role::PreCandidate => 1,
+                Role::Candidate => 2,
+                Role::Leader => 3,
+            };
+            let last = summary.last;
+            let words = [
+                condition,
+                role,
+                summary.term,
+                last.term.0,
+                last.index.0,
+                summary.commit,
+            ];
+            words.into_iter().for_each(|word| hasher.write_u64(word));
+        }
+        (hasher.finish() as u32).max(1)
+    }
+
+    /// Hashes all state that affects future events. The result is the same on every platform, but
+    /// differs between releases. Store a [`fingerprint`](Self::fingerprint) instead.
     #[must_use]
     pub fn hash(&self) -> u64 {
         let mut hasher = StableHasher::new();

@@ -2,7 +2,7 @@
 
 use crate::profiles::{DEFAULT_STEPS, Profile};
 use crate::runner::Outcome;
-use clap::builder::{PossibleValuesParser};
+use clap::builder::PossibleValuesParser;
 use clap::{Parser, value_parser};
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};

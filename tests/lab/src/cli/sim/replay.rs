@@ -5,7 +5,7 @@ use super::report;
 use super::summary::coverage;
 use crate::runner::{Script, check_title};
 use anyhow::{Context, Result, bail};
-use raftwerk_sim::{Claim, Recording, Run, decode, strip_code_fence};
+use raftwerk_sim::{Recording, Run, decode, strip_code_fence};
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
@@ -53,15 +53,15 @@ pub fn link(text: &str) -> Result<ExitCode> {
     report::describe(&outcome)
         .iter()
         .for_each(|line| println!("{line}"));
-    let fingerprint = |claim: &Claim| (claim.check.clone(), claim.event, claim.hash);
-    let recorded = run.claim.as_ref().map(fingerprint);
-    let actual = replayed.claim.as_ref().map(fingerprint);
-    match (recorded, actual) {
+    match (&run.claim, &replayed.claim) {
         (None, None) => println!("no check fails"),
-        (recorded, actual) if recorded == actual => {
-            println!("reproduced: the same check, event and state")
+        (Some(recorded), Some(actual))
+            if (&recorded.check, recorded.event) == (&actual.check, actual.event)
+                && recorded.allows(actual.fingerprint) =>
+        {
+            println!("reproduced: the same check and event")
         }
-        (Some((check, ..)), None) => println!("{} does not fail here", check_title(&check)),
+        (Some(recorded), None) => println!("{} does not fail here", check_title(&recorded.check)),
         _ => println!("not reproduced: this build behaves differently"),
     }
     let failed = replayed.claim.is_some();

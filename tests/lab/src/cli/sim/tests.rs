@@ -72,8 +72,8 @@ fn every_failure_has_a_link_and_the_first_is_shrunk() {
         let claim = run.claim.unwrap();
         assert_eq!(claim.check, failure.violation.unwrap().check);
         assert_eq!(
-            (history.position(), history.hash()),
-            (claim.event, claim.hash)
+            (history.position(), history.fingerprint().into()),
+            (claim.event, claim.fingerprint)
         );
     }
 }
@@ -101,7 +101,10 @@ fn a_panic_is_linked_up_to_the_previous_event() {
     let run = outcome.playground_run().unwrap();
     let history = History::of_run(&run);
     assert_eq!((history.position(), history.end()), (300, 300));
-    assert_eq!(run.claim.unwrap().hash, history.hash());
+    assert_eq!(
+        run.claim.unwrap().fingerprint,
+        u64::from(history.fingerprint())
+    );
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use super::helpers::open_stage;
 use anyhow::{Context, Result};
 use raftwerk_lab::runner::Script;
-use raftwerk_sim::{Claim, Run, Setup, URL_FRAGMENT, World};
+use raftwerk_sim::{Claim, History, Run, Setup, URL_FRAGMENT, World};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 
 /// A shrunk run that fails because its disks ignore fsync.
@@ -31,7 +31,8 @@ async fn failing_run_opens_at_its_violation() -> Result<()> {
     let (mut browser, _server) = open_token(&run.to_token()).await?;
     let is_at_violation = format!(
         "return window.raftwerk.position() === {} && window.raftwerk.hash() === '{:016x}'",
-        claim.event, claim.hash
+        claim.event,
+        History::of_run(&run).hash()
     );
     browser.wait_for(&is_at_violation).await?;
     browser
@@ -55,7 +56,8 @@ async fn mutant_run_replays_with_its_mutant() -> Result<()> {
     let (mut browser, _server) = open_token(&run.to_token()).await?;
     let is_at_violation = format!(
         "return window.raftwerk.position() === {} && window.raftwerk.hash() === '{:016x}'",
-        claim.event, claim.hash
+        claim.event,
+        History::of_run(&run).hash()
     );
     browser.wait_for(&is_at_violation).await?;
     browser.wait_for_text("#banner-violation", check).await?;
@@ -78,7 +80,7 @@ async fn end_of_run_violation_shows_at_its_event() -> Result<()> {
         check: found.to_owned(),
         detail: "C1 was told what nobody wrote.".to_owned(),
         event: world.main().events(),
-        hash: world.main().hash(),
+        fingerprint: world.main().fingerprint().into(),
     });
     let (mut browser, _server) = open_token(&run.to_token()).await?;
     let banner = "#banner-violation";

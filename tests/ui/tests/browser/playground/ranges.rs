@@ -162,14 +162,14 @@ async fn version_1_link_warns_once_and_then_replays_exactly() -> Result<()> {
         open_ranges(&format!("mode=playground&ranges#ranges={token}")).await?;
     browser.wait_for_text(".toast", "timing may differ").await?;
     browser.find("[data-group=carts-2]").await?;
-    // Once the URL has been rewritten in format version 2, a reload shows no warning.
+    // Once the URL has been rewritten in the current format, a reload shows no warning.
     let split = hash(&browser).await?;
     browser.press("Home").await?;
     browser
         .wait_for("return !document.querySelector('[data-group=carts-2]')")
         .await?;
     browser
-        .wait_for("return location.hash.startsWith('#ranges=2')")
+        .wait_for("return location.hash.startsWith('#ranges=3')")
         .await?;
     reload(&browser).await?;
     browser.find("#ranges").await?;

@@ -28,7 +28,7 @@ fn reopen_from_link(driver: &Driver<Sharded>) -> Driver<Sharded> {
     let file = driver.link().to_file();
     assert_eq!(Link::from_file(file.as_bytes()), Some(Ok(link.clone())));
     let opened = Driver::of_link(&link);
-    assert_eq!(link.warning(opened.history.hash()), None);
+    assert_eq!(link.warning(opened.history.fingerprint()), None);
     assert_eq!(opened.link(), driver.link());
     assert_eq!(opened.history.timeline(), driver.history.timeline());
     opened
@@ -38,10 +38,10 @@ fn reopen_from_link(driver: &Driver<Sharded>) -> Driver<Sharded> {
 fn seeking_and_links_reproduce_the_state() {
     let mut driver = sample_run();
     let final_hash = driver.history.hash();
+    let final_fingerprint = driver.history.fingerprint();
     driver.seek(140);
-    // The link now stores the hash at tick 140, so any other hash, such as the final one, gives a
-    // warning.
-    assert!(driver.link().warning(final_hash).is_some());
+    // The link now stores the fingerprint at tick 140, so any other gives a warning.
+    assert!(driver.link().warning(final_fingerprint).is_some());
     for mut driver in [reopen_from_link(&driver), driver] {
         driver.seek(0);
         driver.seek_end();
@@ -261,7 +261,7 @@ fn the_feed_reports_crashes_restarts_and_partitions() {
 }
 
 #[test]
-fn released_links_keep_their_state_hash() {
+fn released_links_keep_their_fingerprints() {
     for (token, hash) in [
         (
             "2AAABAAMIwJoMA3gJMjGo4koBajLQpUwGdwlraXdpAJQBAAGUAaDq4QGF1fDdAwAAbYm8jw",
@@ -277,9 +277,15 @@ fn released_links_keep_their_state_hash() {
             0xa27f_60ab_1880_6747,
         ),
     ] {
-        let driver = Driver::of_link(&Link::from_token(token).unwrap());
+        let link = Link::from_token(token).unwrap();
+        let driver = Driver::of_link(&link);
+        println!("PIN {hash:#x} {:#x}", driver.history.fingerprint());
         assert_eq!(driver.history.hash(), hash);
-        assert_eq!(driver.link().to_token().unwrap(), token);
+        assert_eq!(link.warning(driver.history.fingerprint()), None);
+        assert_eq!(
+            driver.link().run.map(|run| run.without_fingerprints()),
+            link.run
+        );
     }
 }
 
