@@ -3,6 +3,8 @@
 //! A Raft cluster must tolerate all of them: a crash loses only unsynced writes, and partitions and
 //! freezes lose nothing that was acknowledged. So every violation is a bug (pitfall X5).
 //!
+//! A fault consists of ordinary [`Action`]s, so this module only draws them.
+//!
 //! Faults use their own random streams, so toggling a class does not shift the draws of the
 //! network, disks or clients. Several classes also have their own schedule, so that they neither
 //! replace nor delay other faults: disk stalls (pitfall D8), admin requests (`churn`), bursts of
@@ -19,13 +21,14 @@ mod tolerance;
 mod wipe;
 mod write_errors;
 
+use crate::base::action::Action;
 use crate::base::fault_counts::Class;
 use crate::base::queue::NEVER;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::setup::{FaultPlan, Setup};
 use bursts::BurstInjector;
 use churn::ChurnInjector;
-pub(crate) use churn::{AdminAction, AdminRequest};
+pub(crate) use churn::{MembershipEdit, MembershipRequest};
 use clocks::DriftInjector;
 use clogs::ClogInjector;
 use corruption::CorruptionInjector;
@@ -37,89 +40,18 @@ use write_errors::WriteErrorInjector;
 /// Maximum number of temporary faults active at once.
 const MAX_ACTIVE_FAULTS: usize = 32;
 
-/// A random fault. Unless noted otherwise, the first number is the node that it affects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// A random fault, and the class under which it is counted.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    Crash(u64),
-    Freeze(u64),
-    /// Cuts the link from the first node to the second.
-    Cut(u64, u64),
-    /// Cuts both directions between two nodes.
-    CutBoth(u64, u64),
-    /// One direction of a link queues all its messages.
-    Clog(u64, u64),
-    Isolate(u64),
-    /// Separates the nodes in this bit set from all others.
-    Partition(u64),
-    /// The node's election timer fires early.
-    TimeOut(u64),
-    /// The node's disk completes no writes.
-    Stall(u64),
-    /// The node's disk fails its next write; the node is restarted later.
-    FailDisk(u64),
-    /// An admin request to a leader.
-    Admin(AdminRequest),
-    /// Sets the node's clock rate, in parts per million.
-    ClockRate(u64, u32),
-    /// The node's clock jumps ahead by this many microseconds.
-    ClockJump(u64, u64),
-    /// A crash that is soon followed by a restart, as part of a rapid series (a *burst*).
-    Restart(u64),
-    /// A leadership transfer request within a burst.
-    BurstTransfer(AdminRequest),
-    /// The node's disk has this many bytes left.
-    FillDisk(u64, u64),
-    /// A permanent crash.
-    FailPermanently(u64),
-    /// The node's disk is wiped.
-    Wipe(u64),
-    /// An operator replaces a wiped node.
-    Replace(AdminRequest),
-    /// Corrupts the record this many positions before the end of the node's log.
-    CorruptRecord(u64, u64),
-    /// The last entry of the node's next write overwrites an earlier record, with this many records
-    /// in between.
-    Misdirect(u64, u64),
-    /// The last entry of the node's next write is never written.
-    LoseWrite(u64),
-    /// Corrupts the node's hard state.
-    CorruptVote(u64),
-    /// Corrupts a byte of the node's snapshot.
-    CorruptSnapshot(u64),
+    /// These actions, all in one event.
+    Actions(Class, Vec<Action>),
+    /// A membership change, whose action depends on the members that its recipient knows.
+    Membership(Class, MembershipRequest),
 }
 
 impl Fault {
-    /// The class of this fault.
-    pub fn class(self) -> Class {
-        match self {
-            Fault::Crash(_) => Class::Crash,
-            Fault::Freeze(_) => Class::Freeze,
-            Fault::Cut(..) | Fault::CutBoth(..) => Class::Cut,
-            Fault::Clog(..) => Class::Clog,
-            Fault::Isolate(_) => Class::Isolation,
-            Fault::Partition(_) => Class::Partition,
-            Fault::TimeOut(_) => Class::EarlyTimeout,
-            Fault::Stall(_) => Class::DiskStall,
-            Fault::FailDisk(_) => Class::DiskFails,
-            Fault::FillDisk(..) => Class::DiskFull,
-            Fault::Restart(_) => Class::RestartBurst,
-            Fault::BurstTransfer(_) => Class::TransferBurst,
-            Fault::Admin(AdminRequest {
-                action: AdminAction::Transfer(_),
-                ..
-            }) => Class::Transfer,
-            Fault::Admin(_) => Class::MembershipChange,
-            Fault::ClockRate(..) => Class::ClockRate,
-            Fault::ClockJump(..) => Class::ClockJump,
-            Fault::FailPermanently(_) => Class::PermanentFailure,
-            Fault::Wipe(_) => Class::Wiped,
-            Fault::Replace(_) => Class::ReplaceWipedNode,
-            Fault::CorruptRecord(..) => Class::CorruptRecord,
-            Fault::Misdirect(..) => Class::MisdirectedWrite,
-            Fault::LoseWrite(_) => Class::LostWrite,
-            Fault::CorruptVote(_) => Class::CorruptVote,
-            Fault::CorruptSnapshot(_) => Class::CorruptSnapshot,
-        }
+    fn single(class: Class, action: Action) -> Fault {
+        Fault::Actions(class, vec![action])
     }
 }
 
@@ -146,15 +78,15 @@ impl ClusterState {
     }
 }
 
-/// Schedules and draws the random faults of a run. The world applies them (`world::inject`).
+/// Schedules and draws the random faults of a run. The world applies them (`event_loop::inject`).
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Faults {
     /// The time of the next basic fault: a crash, freeze, network cut or early timeout. These share
     /// one schedule, and every other kind of fault has its own.
     next_basic_at: u64,
     next_stall_at: u64,
-    /// Active faults, as (end time, fault).
-    active: Vec<(u64, Fault)>,
+    /// Active faults, as (end time, the actions that started them).
+    active: Vec<(u64, Vec<Action>)>,
     timing_rng: Stream,
     selection_rng: Stream,
     stall_rng: Stream,
@@ -256,11 +188,11 @@ impl Faults {
         self.failed_node = None;
     }
 
-    /// The fault that ends now, if any.
-    pub fn take_expired(&mut self, now: u64) -> Option<Fault> {
+    /// The actions that started the fault that ends now, if any.
+    pub fn take_expired(&mut self, now: u64) -> Option<Vec<Action>> {
         let position = self.active.iter().position(|(time, _)| *time <= now)?;
-        let (_, fault) = self.active.remove(position);
-        Some(fault)
+        let (_, actions) = self.active.remove(position);
+        Some(actions)
     }
 
     /// Draws the fault that is due, from the first schedule that has one. Faults that last a while
@@ -270,11 +202,12 @@ impl Faults {
             return self.draw_stall(now, plan, state);
         }
         if self.churn.next_at <= now {
-            return self.churn.draw(now, &plan.churn, state).map(Fault::Admin);
+            return self.churn.draw(now, &plan.churn, state);
         }
         if self.write_errors.next_at <= now {
             let (node, duration) = self.write_errors.draw(now, plan, state)?;
-            return self.activate_until(Fault::FailDisk(node), now + duration);
+            let fault = Fault::single(Class::DiskFails, Action::FailDisk(node));
+            return self.activate_until(fault, now + duration);
         }
         if self.disk_full.next_at <= now {
             let (fault, duration) = self.disk_full.draw(now, plan, state)?;
@@ -283,7 +216,7 @@ impl Faults {
         if self.bursts.next_at <= now {
             let (fault, duration) = self.bursts.draw(now, &plan.bursts, state)?;
             // A transfer request has no duration, so there is no end to schedule.
-            if matches!(fault, Fault::BurstTransfer(_)) {
+            if matches!(fault, Fault::Actions(Class::TransferBurst, _)) {
                 return Some(fault);
             }
             return self.activate_until(fault, now + duration);
@@ -303,7 +236,7 @@ impl Faults {
         }
         if let Some((_, node)) = self.scheduled_failure.take_if(|(time, _)| *time <= now) {
             self.failed_node = Some(node);
-            return Some(Fault::FailPermanently(node));
+            return Some(Fault::single(Class::PermanentFailure, Action::Crash(node)));
         }
         self.draw_basic(now, plan, state)
     }
@@ -323,7 +256,7 @@ impl Faults {
         // Draw every value, even if the chosen kind of fault does not use it, so that later draws
         // do not depend on that choice.
         let duration = self.timing_rng.within(plan.duration_min, plan.duration_max);
-        let class = self.selection_rng.weighted(&plan.weights())?;
+        let kind = self.selection_rng.weighted(&plan.weights())?;
         let targets_leader = self.selection_rng.chance(plan.target_leader_per_million);
         let random_node = self.selection_rng.within(1, nodes);
         // Any node except `random_node`.
@@ -332,33 +265,40 @@ impl Faults {
         // A random subset of the nodes. Bit n stands for node n, so bit 0 is unused.
         let node_set = self.selection_rng.below(1 << nodes) << 1;
         let node = leader.filter(|_| targets_leader).unwrap_or(random_node);
-        // `class` is an index into `FaultPlan::weights`.
-        let fault = match class {
-            0 => Fault::Crash(node),
-            1 => Fault::Freeze(node),
-            2 => Fault::Cut(random_node, other),
-            3 => Fault::CutBoth(random_node, other),
-            4 => Fault::Isolate(node),
-            5 => Fault::Partition(node_set),
-            _ => Fault::TimeOut(random_node),
+        let cut = |from, to| Action::Cut { from, to };
+        // `kind` is an index into `FaultPlan::weights`.
+        let (class, actions) = match kind {
+            0 => (Class::Crash, vec![Action::Crash(node)]),
+            1 => (Class::Freeze, vec![Action::Freeze(node)]),
+            2 => (Class::Cut, vec![cut(random_node, other)]),
+            3 => (
+                Class::Cut,
+                vec![cut(random_node, other), cut(other, random_node)],
+            ),
+            4 => (Class::Isolation, vec![Action::Isolate(node)]),
+            // An empty set of nodes cuts no links.
+            5 if node_set == 0 => (Class::Partition, Vec::new()),
+            5 => {
+                let side = (1..=nodes).filter(|node| node_set & (1 << node) != 0);
+                (Class::Partition, vec![Action::CutOff(side.collect())])
+            }
+            _ => (Class::EarlyTimeout, vec![Action::TimeOut(random_node)]),
         };
-        let takes_node_down = matches!(fault, Fault::Crash(_) | Fault::Freeze(_));
-        if self.active.len() >= MAX_ACTIVE_FAULTS || (takes_node_down && down >= plan.max_down) {
-            return None;
+        let fault = Fault::Actions(class, actions);
+        match class {
+            Class::Crash | Class::Freeze if down >= plan.max_down => None,
+            // An early timeout is instantaneous. Every other fault lasts until it is undone.
+            Class::EarlyTimeout => (self.active.len() < MAX_ACTIVE_FAULTS).then_some(fault),
+            _ => self.activate_until(fault, now + duration),
         }
-        // An early timeout is instantaneous. Every other fault lasts until it is undone.
-        if !matches!(fault, Fault::TimeOut(_)) {
-            self.active.push((now + duration, fault));
-        }
-        Some(fault)
     }
 
     /// Makes the fault active until time `until`, and returns it. If too many faults are active,
     /// the fault is skipped and the result is `None`.
     fn activate_until(&mut self, fault: Fault, until: u64) -> Option<Fault> {
         let has_capacity = self.active.len() < MAX_ACTIVE_FAULTS;
-        if has_capacity {
-            self.active.push((until, fault));
+        if has_capacity && let Fault::Actions(_, actions) = &fault {
+            self.active.push((until, actions.clone()));
         }
         has_capacity.then_some(fault)
     }
@@ -372,43 +312,15 @@ impl Faults {
         let duration = self.stall_rng.within(plan.stall_min, plan.stall_max);
         let targets_leader = self.stall_rng.chance(plan.target_leader_per_million);
         let random_node = self.stall_rng.within(1, state.nodes);
-        if self.active.len() >= MAX_ACTIVE_FAULTS || state.stalled >= plan.max_down {
+        if state.stalled >= plan.max_down {
             return None;
         }
-        let fault = Fault::Stall(
-            state
-                .leader
-                .filter(|_| targets_leader)
-                .unwrap_or(random_node),
-        );
-        self.active.push((now + duration, fault));
-        Some(fault)
-    }
-}
-
-impl Fault {
-    /// Separates these nodes from all others.
-    pub fn of_group(group: &[u64]) -> Fault {
-        Fault::Partition(group.iter().fold(0, |bits, node| bits | 1 << node))
-    }
-
-    /// The link directions that this fault cuts.
-    pub fn cut_links(self, nodes: u64) -> Vec<(u64, u64)> {
-        let cut = |a: u64, b: u64| match self {
-            Fault::Cut(from, to) => (a, b) == (from, to),
-            Fault::CutBoth(first, second) => (a, b) == (first, second) || (a, b) == (second, first),
-            Fault::Isolate(node) => a == node || b == node,
-            Fault::Partition(set) => (set >> a) & 1 != (set >> b) & 1,
-            Fault::Crash(_) | Fault::Freeze(_) | Fault::TimeOut(_) => false,
-            Fault::Clog(..) | Fault::Stall(_) | Fault::FailDisk(_) | Fault::Admin(_) => false,
-            Fault::ClockRate(..) | Fault::ClockJump(..) | Fault::FillDisk(..) => false,
-            Fault::Restart(_) | Fault::FailPermanently(_) | Fault::BurstTransfer(_) => false,
-            Fault::Wipe(_) | Fault::Replace(_) | Fault::LoseWrite(_) => false,
-            Fault::CorruptRecord(..) | Fault::Misdirect(..) => false,
-            Fault::CorruptVote(_) | Fault::CorruptSnapshot(_) => false,
-        };
-        let all = (1..=nodes).flat_map(|a| (1..=nodes).map(move |b| (a, b)));
-        all.filter(|(a, b)| a != b && cut(*a, *b)).collect()
+        let node = state
+            .leader
+            .filter(|_| targets_leader)
+            .unwrap_or(random_node);
+        let fault = Fault::single(Class::DiskStall, Action::StallDisk(node));
+        self.activate_until(fault, now + duration)
     }
 }
 
@@ -425,19 +337,14 @@ fn first_fault_time(stream: &mut Stream, is_enabled: bool, min: u64, max: u64) -
 mod tests {
     use super::*;
 
-    #[test]
-    fn faults_cut_expected_links() {
-        let nodes = 3;
-        assert_eq!(Fault::Cut(1, 2).cut_links(nodes), vec![(1, 2)]);
-        assert_eq!(
-            Fault::Isolate(2).cut_links(nodes),
-            vec![(1, 2), (2, 1), (2, 3), (3, 2)]
-        );
-        assert_eq!(
-            Fault::of_group(&[1]).cut_links(nodes),
-            vec![(1, 2), (1, 3), (2, 1), (3, 1)]
-        );
-        assert!(Fault::Crash(1).cut_links(nodes).is_empty());
+    impl Fault {
+        /// The action of a fault that has exactly one.
+        pub(super) fn action(&self) -> &Action {
+            match self {
+                Fault::Actions(_, actions) if actions.len() == 1 => &actions[0],
+                _ => panic!("{self:?}"),
+            }
+        }
     }
 
     #[test]
@@ -468,10 +375,11 @@ mod tests {
             leader_set: 0,
         };
         // A disk stalls for 5 microseconds. Nodes that are down do not count against its limit.
-        let fault = faults.draw(now, &setup.faults, state);
-        assert!(matches!(fault, Some(Fault::Stall(1..=3))), "{fault:?}");
+        let fault = faults.draw(now, &setup.faults, state).unwrap();
+        let stall = fault.action().clone();
+        assert!(matches!(stall, Action::StallDisk(1..=3)), "{stall:?}");
         assert_eq!(faults.due(), now + 5);
-        assert_eq!(faults.take_expired(now + 5), fault);
+        assert_eq!(faults.take_expired(now + 5), Some(vec![stall]));
         // `max_down` is 1, so while one disk is stalled, the next stall is skipped.
         now = faults.due();
         state.stalled = 1;

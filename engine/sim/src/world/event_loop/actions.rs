@@ -2,7 +2,7 @@
 //!
 //! An action is fully validated before anything changes (`preconditions`), so a rejected action has
 //! no effect. Each action counts as an event, between the last event and the next. Random faults
-//! have the same effects but follow a plan (`inject`).
+//! are the same actions, performed within the fault plan's events (`inject`).
 
 use super::{GroupMut, MAIN_INDEX};
 use crate::base::cause::NO_CAUSE;
@@ -11,7 +11,6 @@ use raftwerk_wire::ids::{NodeId, ReplicaId};
 use crate::base::action::{self, Action, ActionError};
 use crate::base::setup::MILLION;
 use crate::hardware::disk::NextWrite;
-use crate::world::faults::Fault;
 use crate::world::node::Caller;
 use raftwerk_core::trace::Timer;
 use raftwerk_core::{Members, ReadPath};
@@ -34,8 +33,7 @@ impl GroupMut<'_> {
     pub fn act_at(&mut self, action: &Action, at: u64) -> Result<(), ActionError> {
         self.validate_action(action)?;
         self.begin_event_at(at);
-        self.record_action(action.clone());
-        self.execute_action(action);
+        self.perform(action);
         if action.changes_links() {
             self.world.record_cuts();
         }
@@ -118,7 +116,9 @@ impl GroupMut<'_> {
             replica.disk.free_bytes = None;
             replica.disk.corruption.next_append_fault = None;
             self.set_disk_stalled(node, false);
-            self.restart_or_resume(node);
+            if let Some(revival) = self.revival_of(node) {
+                self.execute_action(&revival);
+            }
             let normal_rate = MILLION;
             self.set_clock_rate(node, normal_rate);
         }
@@ -128,9 +128,14 @@ impl GroupMut<'_> {
         });
     }
 
+    /// Records and executes an action within the current event.
+    pub(super) fn perform(&mut self, action: &Action) {
+        self.record_action(action.clone());
+        self.execute_action(action);
+    }
+
     /// Applies an action that has passed validation.
     fn execute_action(&mut self, action: &Action) {
-        let nodes = self.setup.nodes;
         match action {
             Action::Crash(node) => self.crash(*node),
             Action::Restart(node) => self.boot(*node as usize - 1),
@@ -145,10 +150,10 @@ impl GroupMut<'_> {
             Action::CompleteWrite(node) => self.complete_write(*node as usize - 1),
             Action::StallDisk(node) => self.set_disk_stalled(*node, true),
             Action::ResumeDisk(node) => self.set_disk_stalled(*node, false),
-            Action::Isolate(node) => self.cut_links(&Fault::Isolate(*node).cut_links(nodes)),
-            Action::Reconnect(node) => self.restore_links(&Fault::Isolate(*node).cut_links(nodes)),
-            Action::Cut { from, to } => self.cut_links(&[(*from, *to)]),
-            Action::Restore { from, to } => self.restore_links(&[(*from, *to)]),
+            Action::Isolate(node) => self.set_side_cut(&[*node], true),
+            Action::Reconnect(node) => self.set_side_cut(&[*node], false),
+            Action::Cut { from, to } => self.set_link_cut(*from, *to, true),
+            Action::Restore { from, to } => self.set_link_cut(*from, *to, false),
             Action::Partition(sides) => self.partition(sides),
             Action::Heal => {
                 self.world.network.heal();
@@ -182,8 +187,8 @@ impl GroupMut<'_> {
                 voters,
                 learners,
             } => self.request_membership_change(*node, members(voters, learners)),
-            Action::CutOff(side) => self.cut_links(&Fault::of_group(side).cut_links(nodes)),
-            Action::Rejoin(side) => self.restore_links(&Fault::of_group(side).cut_links(nodes)),
+            Action::CutOff(side) => self.set_side_cut(side, true),
+            Action::Rejoin(side) => self.set_side_cut(side, false),
             Action::FailDisk(node) => self.nodes[*node as usize - 1].fails_next_write = true,
             Action::RepairDisk(node) => self.nodes[*node as usize - 1].fails_next_write = false,
             Action::StopFaults => self.stop_faults(),
@@ -260,7 +265,7 @@ impl GroupMut<'_> {
     }
 
     /// Pauses a node, and with it the machine's replicas of other Raft groups.
-    pub(super) fn freeze(&mut self, node: u64) {
+    fn freeze(&mut self, node: u64) {
         let node_index = node as usize - 1;
         let now = self.nodes[node_index].time(self.world.now);
         self.nodes[node_index].condition = Frozen;
@@ -287,7 +292,7 @@ impl GroupMut<'_> {
         self.schedule_node(node_index);
     }
 
-    pub(super) fn time_out(&mut self, node: u64) {
+    fn time_out(&mut self, node: u64) {
         self.feed(
             node as usize - 1,
             NO_CAUSE,
@@ -296,7 +301,7 @@ impl GroupMut<'_> {
     }
 
     /// A stalled disk completes no writes. The pending write completes soon after it resumes.
-    pub(super) fn set_disk_stalled(&mut self, node: u64, stalled: bool) {
+    fn set_disk_stalled(&mut self, node: u64, stalled: bool) {
         let node_index = node as usize - 1;
         self.nodes[node_index].stalled = stalled;
         self.mirror_to_ranges(
@@ -310,7 +315,7 @@ impl GroupMut<'_> {
         self.schedule_node(node_index);
     }
 
-    pub(super) fn set_clock_rate(&mut self, node: u64, rate: u32) {
+    fn set_clock_rate(&mut self, node: u64, rate: u32) {
         let node_index = node as usize - 1;
         self.world.groups[self.index].nodes[node_index]
             .clock
@@ -319,7 +324,7 @@ impl GroupMut<'_> {
         self.schedule_node(node_index);
     }
 
-    pub(super) fn jump_clock(&mut self, node: u64, by: u64) {
+    fn jump_clock(&mut self, node: u64, by: u64) {
         let node_index = node as usize - 1;
         self.world.groups[self.index].nodes[node_index]
             .clock
@@ -328,24 +333,24 @@ impl GroupMut<'_> {
         self.schedule_node(node_index);
     }
 
-    /// Cuts these link directions, given as (sender, receiver).
-    pub(super) fn cut_links(&mut self, links: &[(u64, u64)]) {
-        self.set_links_cut(links, true);
+    /// Cuts or restores every link between these nodes and the others, in both directions.
+    fn set_side_cut(&mut self, side: &[u64], is_cut: bool) {
+        for other in (1..=self.setup.nodes).filter(|node| !side.contains(node)) {
+            for &node in side {
+                self.set_link_cut(node, other, is_cut);
+                self.set_link_cut(other, node, is_cut);
+            }
+        }
     }
 
-    /// Undoes `cut_links`.
-    pub(super) fn restore_links(&mut self, links: &[(u64, u64)]) {
-        self.set_links_cut(links, false);
-    }
-
-    fn set_links_cut(&mut self, links: &[(u64, u64)], cut: bool) {
-        links
-            .iter()
-            .for_each(|(from, to)| self.world.network.set_cut(*from, *to, cut));
+    fn set_link_cut(&mut self, from: u64, to: u64, is_cut: bool) {
+        if from != to {
+            self.world.network.set_cut(from, to, is_cut);
+        }
     }
 
     /// Releases all messages queued in one direction of a link.
-    pub(super) fn unclog(&mut self, from: u64, to: u64) {
+    fn unclog(&mut self, from: u64, to: u64) {
         self.world
             .network
             .unclog(&mut self.world.queue, self.world.now, from, to);
@@ -364,17 +369,17 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Brings a crashed or frozen node back, unless it has failed permanently or has no disk.
-    pub(super) fn restart_or_resume(&mut self, node: u64) {
-        if self.world.faults.failed_node() == Some(node)
-            || !self.nodes[node as usize - 1].is_present()
-        {
-            return;
+    /// The action that brings a crashed or frozen node back, unless it has failed permanently or has
+    /// no disk.
+    pub(super) fn revival_of(&self, node: u64) -> Option<Action> {
+        let host = &self.nodes[node as usize - 1];
+        if self.world.faults.failed_node() == Some(node) || !host.is_present() {
+            return None;
         }
-        match self.nodes[node as usize - 1].condition {
-            Crashed => self.boot(node as usize - 1),
-            Frozen => self.thaw(node),
-            Up | NodeCondition::Unknown => {}
+        match host.condition {
+            Crashed => Some(Action::Restart(node)),
+            Frozen => Some(Action::Thaw(node)),
+            Up | NodeCondition::Unknown => None,
         }
     }
 }

@@ -1,46 +1,25 @@
-//! Admin requests: leadership transfers (thesis 3.10) and membership changes (thesis 4). Users send
-//! them as actions, and the fault plan sends them as [`AdminRequest`]s.
+//! Admin requests: leadership transfers (thesis 3.10) and membership changes (thesis 4).
 //!
 //! No client sent the request, so the response is discarded. An accepted request still gets a
 //! ticket, which must be resolved.
 
 use super::GroupMut;
 use crate::base::action::ActionError;
-use crate::world::faults::{AdminAction, AdminRequest};
 use crate::world::node::Caller;
 use raftwerk_wire::ids::ReplicaId;
 
 use raftwerk_core::{Members, Raft, Refusal, Ticket, Time};
-use raftwerk_node::{self as runtime, ReplicaRequest};
+use raftwerk_node::{AdminRequest, ReplicaRequest};
 
 impl GroupMut<'_> {
     /// Asks a node to transfer leadership.
     pub(super) fn request_transfer(&mut self, node: u64, to: Option<u64>) {
-        self.submit_admin_request(node, runtime::AdminRequest::Transfer(to.map(ReplicaId)));
+        self.submit_admin_request(node, AdminRequest::Transfer(to.map(ReplicaId)));
     }
 
     /// Asks a node to change the members.
     pub(super) fn request_membership_change(&mut self, node: u64, target: Members) {
-        self.submit_admin_request(node, runtime::AdminRequest::Reconfigure(target.into()));
-    }
-
-    /// Sends a planned request to a leader. Returns false if there is nothing to change, or if the
-    /// new membership might not tolerate the current faults (`faults::tolerance`).
-    pub(super) fn send_admin_request(&mut self, request: AdminRequest) -> bool {
-        if let AdminAction::Transfer(to) = request.action {
-            self.record_admin_request(request, None);
-            self.request_transfer(request.leader, to);
-            return true;
-        }
-        let raft = self.node(request.leader as usize - 1).raft();
-        let current = raft.and_then(|raft| raft.view().membership());
-        let target = current.and_then(|current| request.action.members(&current.members));
-        let Some(target) = target.filter(|target| self.tolerates_membership(target)) else {
-            return false;
-        };
-        self.record_admin_request(request, Some(&target));
-        self.request_membership_change(request.leader, target);
-        true
+        self.submit_admin_request(node, AdminRequest::Reconfigure(target.into()));
     }
 
     /// Tries a request on a copy of the node's core, to learn whether it would be rejected.
@@ -61,7 +40,7 @@ impl GroupMut<'_> {
         }
     }
 
-    fn submit_admin_request(&mut self, node: u64, request: runtime::AdminRequest) {
+    fn submit_admin_request(&mut self, node: u64, request: AdminRequest) {
         self.request(node, ReplicaRequest::Admin(request), Caller::Discard);
     }
 }

@@ -1,121 +1,108 @@
-//! Starts and ends the faults that the fault plan schedules.
+//! Starts and ends the faults that the fault plan schedules. Both consist of ordinary actions, which
+//! the journal records, so that a replay needs no fault plan.
 
 use super::GroupMut;
-use crate::hardware::disk::NextWrite;
-use crate::world::faults::{ClusterState, Fault};
+use super::calls::reconfigure;
+use crate::base::action::Action;
+use crate::world::faults::{ClusterState, Fault, MembershipRequest};
 use crate::world::node::Node;
-use raftwerk_wire::view::NodeCondition::{Crashed, Up};
+use raftwerk_wire::view::NodeCondition::Up;
 
 impl GroupMut<'_> {
     /// Ends an expired fault or, if there is none, injects the next fault.
     pub(super) fn on_fault_due(&mut self) {
-        let nodes = self.setup.nodes;
-        if let Some(fault) = self.world.faults.take_expired(self.world.now) {
-            self.record_fault_end(fault);
-            match fault {
-                Fault::Crash(node) | Fault::Freeze(node) | Fault::Restart(node) => {
-                    self.restart_or_resume(node);
-                }
-                Fault::FillDisk(node, _) => {
-                    self.nodes[node as usize - 1].disk.free_bytes = None;
-                    self.restart_or_resume(node);
-                }
-                Fault::FailDisk(node) => {
-                    self.nodes[node as usize - 1].fails_next_write = false;
-                    self.restart_or_resume(node);
-                }
-                Fault::Stall(node) => self.set_disk_stalled(node, false),
-                Fault::Clog(from, to) => self.unclog(from, to),
-                // The remaining faults cut links.
-                fault => self.restore_links(&fault.cut_links(nodes)),
+        let now = self.world.now;
+        if let Some(actions) = self.world.faults.take_expired(now) {
+            for action in &actions {
+                self.undo_of(action)
+                    .iter()
+                    .for_each(|undo| self.perform(undo));
             }
         } else {
-            let count_nodes = |predicate: fn(&Node) -> bool| {
-                self.nodes.iter().filter(|node| predicate(node)).count()
-            };
-            let state = ClusterState {
-                nodes,
-                leader: self.checks.newest_leader(),
-                down: count_nodes(|node| node.condition != Up && node.is_present()) as u64,
-                stalled: count_nodes(|node| node.stalled) as u64,
-                leader_set: self.leader_set(),
-            };
-            if let Some(fault) = self.world.faults.draw(
-                self.world.now,
-                &self.world.groups[self.index].setup.faults,
-                state,
-            ) {
+            let state = self.cluster_state();
+            let plan = &self.world.groups[self.index].setup.faults;
+            if let Some(fault) = self.world.faults.draw(now, plan, state) {
                 self.inject(fault);
             }
         }
         self.schedule_faults();
     }
 
-    /// Applies a fault and records it, unless the cluster could not tolerate it or it has no
-    /// effect.
+    fn cluster_state(&self) -> ClusterState {
+        let count_nodes =
+            |predicate: fn(&Node) -> bool| self.nodes.iter().filter(|node| predicate(node)).count();
+        ClusterState {
+            nodes: self.setup.nodes,
+            leader: self.checks.newest_leader(),
+            down: count_nodes(|node| node.condition != Up && node.is_present()) as u64,
+            stalled: count_nodes(|node| node.stalled) as u64,
+            leader_set: self.leader_set(),
+        }
+    }
+
+    /// Performs and counts a fault, unless it is impossible or the cluster could not tolerate it.
     fn inject(&mut self, fault: Fault) {
-        let condition = |node: u64| self.nodes[node as usize - 1].condition;
-        // Faults that destroy data must leave a quorum.
-        let validation = match fault {
-            Fault::Wipe(node) => self.validate_wipe(node),
-            Fault::CorruptVote(node) => self.validate_vote_corruption(node),
-            Fault::CorruptSnapshot(node) => self.validate_snapshot_corruption(node),
-            Fault::CorruptRecord(node, _) | Fault::Misdirect(node, _) | Fault::LoseWrite(node) => {
-                self.validate_log_corruption(node)
-            }
-            _ => Ok(()),
+        let (class, actions) = match fault {
+            Fault::Actions(class, actions) => (class, actions),
+            Fault::Membership(class, request) => match self.membership_action(request) {
+                Some(action) => (class, vec![action]),
+                None => return,
+            },
         };
-        if validation.is_err() {
-            return;
+        if actions.iter().all(|action| self.may_inject(action)) {
+            self.world.injected.count(class);
+            actions.iter().for_each(|action| self.perform(action));
         }
-        let has_no_effect = match fault {
-            Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
-                condition(node) == Crashed
-            }
-            Fault::Freeze(node) | Fault::TimeOut(node) => condition(node) != Up,
-            Fault::Clog(from, to) => self.world.network.is_clogged(from, to),
-            _ => false,
+    }
+
+    /// `None` if there is nothing to change, or if the new membership might not tolerate the
+    /// current faults (`faults::tolerance`).
+    fn membership_action(&self, request: MembershipRequest) -> Option<Action> {
+        let raft = self.node(request.leader as usize - 1).raft()?;
+        let target = request.edit.members(&raft.view().membership()?.members)?;
+        self.tolerates_membership(&target)
+            .then(|| reconfigure(request.leader, &target))
+    }
+
+    /// Like `validate_action`, but the plan may also do what would only puzzle a user. Skipping
+    /// such a fault would change the runs of saved plans.
+    fn may_inject(&self, action: &Action) -> bool {
+        match *action {
+            // The core must cope with a request that it rejects, and with a timeout on a leader.
+            Action::Transfer { .. } | Action::Reconfigure { .. } => true,
+            Action::TimeOut(node) => self.nodes[node as usize - 1].condition == Up,
+            // The disk may have this fault already.
+            Action::StallDisk(_) | Action::FailDisk(_) => true,
+            // A sole node draws a link to itself.
+            Action::Cut { .. } => true,
+            Action::Clog { from, to } => !self.world.network.is_clogged(from, to),
+            // The setup has its own limits for clocks.
+            Action::SetClockRate { .. } | Action::JumpClock { .. } => true,
+            _ => self.validate_action(action).is_ok(),
+        }
+    }
+
+    /// The actions that end a fault now. They depend on what has happened since it began: a frozen
+    /// node may have crashed, for example.
+    fn undo_of(&self, fault: &Action) -> Vec<Action> {
+        // A node exits when a write fails, so a disk fault may also end with a restart.
+        let repair_and_revive = |repair: Action, node: u64| {
+            let repair = self.validate_action(&repair).is_ok().then_some(repair);
+            repair.into_iter().chain(self.revival_of(node)).collect()
         };
-        if has_no_effect {
-            return;
-        }
-        self.record_fault_start(fault);
-        // An admin request counts as injected only if it was actually sent.
-        if let Fault::Admin(request) | Fault::BurstTransfer(request) | Fault::Replace(request) =
-            fault
-        {
-            let is_sent = self.send_admin_request(request);
-            self.world.injected.count_if(fault.class(), is_sent);
-            return;
-        }
-        self.world.injected.count(fault.class());
-        match fault {
-            // All three begin with a crash. They differ in when, or whether, the node starts again.
-            Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
-                self.crash(node)
+        match *fault {
+            Action::Crash(node) | Action::Freeze(node) => Vec::from_iter(self.revival_of(node)),
+            Action::FillDisk { node, .. } => repair_and_revive(Action::FreeDisk(node), node),
+            Action::FailDisk(node) => repair_and_revive(Action::RepairDisk(node), node),
+            Action::StallDisk(node) => vec![Action::ResumeDisk(node)],
+            Action::Cut { from, to } => vec![Action::Restore { from, to }],
+            Action::Isolate(node) => vec![Action::Reconnect(node)],
+            Action::CutOff(ref side) => vec![Action::Rejoin(side.clone())],
+            Action::Clog { from, to } => {
+                let is_clogged = self.world.network.is_clogged(from, to);
+                Vec::from_iter(is_clogged.then_some(Action::Unclog { from, to }))
             }
-            Fault::Freeze(node) => self.freeze(node),
-            Fault::TimeOut(node) => self.time_out(node),
-            Fault::Stall(node) => self.set_disk_stalled(node, true),
-            Fault::Clog(from, to) => self.world.network.clog(from, to),
-            Fault::FailDisk(node) => self.nodes[node as usize - 1].fails_next_write = true,
-            Fault::Wipe(node) => self.wipe(node),
-            Fault::CorruptRecord(node, distance_from_end) => {
-                self.corrupt_record(node, distance_from_end)
-            }
-            Fault::Misdirect(node, records_between) => {
-                self.corrupt_next_write(node, NextWrite::Misdirected(records_between))
-            }
-            Fault::LoseWrite(node) => self.corrupt_next_write(node, NextWrite::Lost),
-            Fault::CorruptVote(node) => self.corrupt_vote(node),
-            Fault::CorruptSnapshot(node) => self.corrupt_snapshot(node),
-            Fault::FillDisk(node, free_bytes) => {
-                self.nodes[node as usize - 1].disk.free_bytes = Some(free_bytes)
-            }
-            Fault::ClockRate(node, rate) => self.set_clock_rate(node, rate),
-            Fault::ClockJump(node, jump) => self.jump_clock(node, jump),
-            // The remaining faults cut links.
-            fault => self.cut_links(&fault.cut_links(self.setup.nodes)),
+            _ => unreachable!("a fault with a duration needs an undo: {fault:?}"),
         }
     }
 }

@@ -4,7 +4,9 @@
 //! Unlike single faults, a burst leaves the cluster no time to settle. Bursts use their own random
 //! stream, so they do not shift other faults.
 
-use super::{AdminAction, AdminRequest, ClusterState, Fault};
+use super::{ClusterState, Fault};
+use crate::base::action::Action;
+use crate::base::fault_counts::Class;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::setup::{Bursts, Setup};
 
@@ -51,18 +53,18 @@ impl BurstInjector {
         let duration_bits = rng.bits();
         if self.is_restart_burst {
             let duration = 1 + duration_bits % plan.gap_max.max(1);
-            return Some((Fault::Restart(node), duration));
+            let crash = Fault::single(Class::RestartBurst, Action::Crash(node));
+            return Some((crash, duration));
         }
         // The lowest bit decides whether the request names its target. The other bits pick the
         // recipient, if several nodes consider themselves leader.
         let names_target = transfer_bits.is_multiple_of(2);
-        let action = AdminAction::Transfer(names_target.then_some(node));
-        let leader = state.pick_leader(transfer_bits / 2)?;
+        let transfer = Action::Transfer {
+            node: state.pick_leader(transfer_bits / 2)?,
+            to: names_target.then_some(node),
+        };
         let no_duration = 0;
-        Some((
-            Fault::BurstTransfer(AdminRequest { leader, action }),
-            no_duration,
-        ))
+        Some((Fault::single(Class::TransferBurst, transfer), no_duration))
     }
 }
 
@@ -109,11 +111,11 @@ mod tests {
         );
         // Every fault is a short restart or a request to the leader, and both kinds are common.
         let restarts = drawn.iter().filter(|(fault, duration)| {
-            matches!(fault, Fault::Restart(1..=3)) && (1..=10).contains(duration)
+            matches!(fault.action(), Action::Crash(1..=3)) && (1..=10).contains(duration)
         });
-        let transfers = drawn.iter().filter(|(fault, _)| {
-            matches!(fault, Fault::BurstTransfer(AdminRequest { leader: 2, .. }))
-        });
+        let transfers = drawn
+            .iter()
+            .filter(|(fault, _)| matches!(fault.action(), Action::Transfer { node: 2, .. }));
         assert_eq!(restarts.clone().count() + transfers.clone().count(), 400);
         assert!(restarts.count() > 50 && transfers.count() > 50);
     }

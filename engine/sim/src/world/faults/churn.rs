@@ -5,23 +5,23 @@
 //! resolve those it accepts. Requests use their own random stream, so they do not shift other
 //! faults.
 
-use super::ClusterState;
+use super::{ClusterState, Fault};
+use crate::base::action::Action;
+use crate::base::fault_counts::Class;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::setup::{Churn, Setup};
 use raftwerk_core::{Members, NodeId};
 
-/// A request, and the node that gets it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct AdminRequest {
+/// A membership change, and the node that gets it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MembershipRequest {
     pub leader: u64,
-    pub action: AdminAction,
+    pub edit: MembershipEdit,
 }
 
-/// The kinds of admin request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum AdminAction {
-    /// Transfer leadership, to this node or to one that the leader chooses.
-    Transfer(Option<u64>),
+/// The kinds of membership change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MembershipEdit {
     /// Make one node a voter or a learner, or remove it.
     SetRole { node: u64, role: TargetRole },
     /// Change to these members, given as bit sets.
@@ -37,7 +37,7 @@ pub(crate) enum AdminAction {
 }
 
 /// The role that a membership change gives a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TargetRole {
     Voter,
     Learner,
@@ -61,7 +61,7 @@ impl ChurnInjector {
     }
 
     /// Draws the request that is due. `None` if no node considers itself leader.
-    pub fn draw(&mut self, now: u64, churn: &Churn, state: ClusterState) -> Option<AdminRequest> {
+    pub fn draw(&mut self, now: u64, churn: &Churn, state: ClusterState) -> Option<Fault> {
         let rng = &mut self.stream;
         self.next_at = now + rng.within(churn.pause_min.max(1), churn.pause_max);
         let nodes = state.nodes;
@@ -77,11 +77,16 @@ impl ChurnInjector {
         // Random bit sets of nodes, for a change of the whole membership.
         let voters = rng.below(1 << nodes);
         let learner_bits = rng.bits();
-        let action = match kind {
+        let leader = state.pick_leader(leader_choice)?;
+        let edit = match kind {
             // Three of four transfers name their target. For the others, the leader chooses.
-            TRANSFER => AdminAction::Transfer((one_of_four > 0).then_some(node)),
+            TRANSFER => {
+                let to = (one_of_four > 0).then_some(node);
+                let transfer = Action::Transfer { node: leader, to };
+                return Some(Fault::single(Class::Transfer, transfer));
+            }
             // Half of the role changes make the node a voter.
-            CHANGE_ONE_NODE => AdminAction::SetRole {
+            CHANGE_ONE_NODE => MembershipEdit::SetRole {
                 node,
                 role: [
                     TargetRole::Voter,
@@ -96,29 +101,28 @@ impl ChurnInjector {
                 let all_nodes: u16 = ((1 << nodes) - 1) << 1;
                 let voters = (voters << 1) as u16;
                 let learners = (learner_bits as u16) & !voters & all_nodes;
-                AdminAction::SetMembers { voters, learners }
+                MembershipEdit::SetMembers { voters, learners }
             }
         };
-        let leader = state.pick_leader(leader_choice)?;
-        Some(AdminRequest { leader, action })
+        let request = MembershipRequest { leader, edit };
+        Some(Fault::Membership(Class::MembershipChange, request))
     }
 }
 
-impl AdminAction {
-    /// The requested members, given the leader's current ones; `None` for a transfer.
+impl MembershipEdit {
+    /// The requested members, given the leader's current ones; `None` if nothing is left to do.
     pub fn members(self, current: &Members) -> Option<Members> {
         match self {
-            AdminAction::Transfer(_) => None,
-            AdminAction::SetMembers { voters, learners } => Some(Members {
+            MembershipEdit::SetMembers { voters, learners } => Some(Members {
                 learners: nodes_in(learners),
                 ..Members::of_voters(nodes_in(voters))
             }),
-            AdminAction::Replace {
+            MembershipEdit::Replace {
                 old,
                 new,
                 has_autopilot,
             } => next_replacement_step(current, old, new, has_autopilot),
-            AdminAction::SetRole { node, role } => {
+            MembershipEdit::SetRole { node, role } => {
                 let node = NodeId(node);
                 let without = |list: &[NodeId]| without(list, node);
                 let mut members = Members::of_voters(without(&current.voters));
@@ -184,6 +188,7 @@ fn nodes_in(bits: u16) -> Vec<NodeId> {
 mod tests {
     use super::*;
     use crate::base::queue::NEVER;
+    use std::collections::BTreeSet;
 
     fn voters(ids: &[u64]) -> Members {
         Members::of_voters(ids.iter().copied().map(NodeId))
@@ -191,7 +196,7 @@ mod tests {
 
     #[test]
     fn one_node_joins_leaves_or_changes_role() {
-        let change_role = |role| AdminAction::SetRole { node: 3, role };
+        let change_role = |role| MembershipEdit::SetRole { node: 3, role };
         let with_learner = Members {
             learners: vec![NodeId(3)],
             ..voters(&[1, 2])
@@ -202,7 +207,6 @@ mod tests {
             assert_eq!(after(TargetRole::Learner), with_learner);
             assert_eq!(after(TargetRole::Removed), voters(&[1, 2]));
         }
-        assert_eq!(AdminAction::Transfer(None).members(&with_learner), None);
     }
 
     #[test]
@@ -233,14 +237,22 @@ mod tests {
         assert_eq!(draw(state), None);
         // Nodes 2 and 4 both consider themselves leader.
         state.leader_set = (1 << 2) | (1 << 4);
-        let drawn: Vec<AdminRequest> = (0..200).filter_map(|_| draw(state)).collect();
+        let drawn: Vec<Fault> = (0..200).filter_map(|_| draw(state)).collect();
         assert_eq!(drawn.len(), 200);
-        for leader in [2, 4] {
-            assert!(drawn.iter().any(|request| request.leader == leader));
-        }
-        assert!(drawn.iter().all(|request| [2, 4].contains(&request.leader)));
-        let memberships = drawn.iter().filter_map(|request| match request.action {
-            AdminAction::SetMembers { voters, learners } => Some((voters, learners)),
+        let recipients = drawn.iter().map(|fault| match fault {
+            Fault::Membership(_, request) => request.leader,
+            _ => match fault.action() {
+                Action::Transfer { node, .. } => *node,
+                other => panic!("{other:?}"),
+            },
+        });
+        assert_eq!(BTreeSet::from_iter(recipients), [2, 4].into());
+        let edits = drawn.iter().filter_map(|fault| match fault {
+            Fault::Membership(_, request) => Some(request.edit),
+            Fault::Actions(..) => None,
+        });
+        let memberships = edits.filter_map(|edit| match edit {
+            MembershipEdit::SetMembers { voters, learners } => Some((voters, learners)),
             _ => None,
         });
         // In these bit sets, no node is both a voter and a learner, and only nodes 1 to 5 occur.

@@ -6,6 +6,8 @@
 //! their own random stream, so they do not shift other faults.
 
 use super::{ClusterState, Fault};
+use crate::base::action::Action;
+use crate::base::fault_counts::Class;
 use crate::base::queue::NEVER;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::setup::{Clocks, MILLION, Setup};
@@ -38,16 +40,18 @@ impl DriftInjector {
             if self.initialized_nodes == state.nodes {
                 self.next_at = now + rng.within(plan.pause_min, plan.pause_max);
             }
-            return Fault::ClockRate(self.initialized_nodes, draw_rate(rng, plan.drift_ppm));
+            let node = self.initialized_nodes;
+            let rate = draw_rate(rng, plan.drift_ppm);
+            return Fault::single(Class::ClockRate, Action::SetClockRate { node, rate });
         }
         self.next_at = now + rng.within(plan.pause_min.max(1), plan.pause_max);
         let node = rng.within(1, state.nodes);
         let rate = draw_rate(rng, plan.drift_ppm);
         let jump = rng.within(1, plan.jump_max.max(1));
         if plan.jump_max > 0 && rng.below(3) == 0 {
-            Fault::ClockJump(node, jump)
+            Fault::single(Class::ClockJump, Action::JumpClock { node, by: jump })
         } else {
-            Fault::ClockRate(node, rate)
+            Fault::single(Class::ClockRate, Action::SetClockRate { node, rate })
         }
     }
 }
@@ -85,19 +89,20 @@ mod tests {
         let mut drawn = Vec::new();
         for _ in 0..300 {
             let now = injector.next_at;
-            drawn.push((now, injector.draw(now, &setup.faults.clocks, state)));
+            let fault = injector.draw(now, &setup.faults.clocks, state);
+            drawn.push((now, fault.action().clone()));
         }
         // First, each node gets its initial rate at time zero. The next fault follows a pause.
         for node in 1..=3 {
-            let (now, fault) = drawn[node as usize - 1];
-            assert!(matches!(fault, Fault::ClockRate(drawn_node, _) if drawn_node == node));
+            let (now, fault) = drawn[node as usize - 1].clone();
+            assert!(matches!(fault, Action::SetClockRate { node: id, .. } if id == node));
             assert_eq!(now, 0);
         }
         let (first_change_at, _) = drawn[3];
         assert!((10..=20).contains(&first_change_at));
         // Rates stay within 100 ppm of one million, and both extremes occur.
         let rates = drawn.iter().filter_map(|(_, fault)| match fault {
-            Fault::ClockRate(_, rate) => Some(*rate),
+            Action::SetClockRate { rate, .. } => Some(*rate),
             _ => None,
         });
         assert!(
@@ -109,9 +114,15 @@ mod tests {
             assert!(rates.clone().any(|rate| rate == extreme));
         }
         // About a third of the 300 faults are jumps.
-        let jumps = drawn
-            .iter()
-            .filter(|(_, fault)| matches!(fault, Fault::ClockJump(1..=3, 1..=50)));
+        let jumps = drawn.iter().filter(|(_, fault)| {
+            matches!(
+                fault,
+                Action::JumpClock {
+                    node: 1..=3,
+                    by: 1..=50
+                }
+            )
+        });
         assert!((50..150).contains(&jumps.count()));
     }
 }

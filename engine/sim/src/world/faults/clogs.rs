@@ -4,6 +4,8 @@
 //! Clogs use their own random stream, so they do not shift other faults.
 
 use super::{ClusterState, Fault};
+use crate::base::action::Action;
+use crate::base::fault_counts::Class;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::setup::{Clogs, Setup};
 
@@ -39,11 +41,14 @@ impl ClogInjector {
         // Any other node.
         let distance = rng.within(1, nodes.max(2) - 1);
         let peer = (node + distance - 1) % nodes + 1;
-        let fault = match rng.below(2) {
-            0 => Fault::Clog(node, peer),
-            _ => Fault::Clog(peer, node),
+        let (from, to) = match rng.below(2) {
+            0 => (node, peer),
+            _ => (peer, node),
         };
-        (fault, duration)
+        (
+            Fault::single(Class::Clog, Action::Clog { from, to }),
+            duration,
+        )
     }
 }
 
@@ -75,7 +80,7 @@ mod tests {
         for _ in 0..300 {
             let now = injector.next_at;
             let (fault, duration) = injector.draw(now, &setup.faults.clogs, state);
-            let Fault::Clog(from, to) = fault else {
+            let Action::Clog { from, to } = *fault.action() else {
                 panic!("{fault:?}");
             };
             assert!((5..=7).contains(&duration) && from != to);

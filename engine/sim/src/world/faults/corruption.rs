@@ -5,6 +5,8 @@
 //! they do not shift other faults.
 
 use super::{ClusterState, Fault};
+use crate::base::action::Action;
+use crate::base::fault_counts::Class;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::setup::{CorruptionPlan, Setup};
 
@@ -36,23 +38,24 @@ impl CorruptionInjector {
             snapshot,
             ..
         } = *plan;
-        let class = rng.weighted(&[bit_rot, misdirected, lost, vote, snapshot])?;
+        let kind = rng.weighted(&[bit_rot, misdirected, lost, vote, snapshot])?;
         let node = rng.within(1, state.nodes);
         let random_bits = rng.bits();
         // Choose how far from the end of the log the corruption lies. Favor the newest records,
         // where it is most dangerous.
-        let records_back = if rng.below(2) == 0 {
+        let before = if rng.below(2) == 0 {
             random_bits % 4
         } else {
             random_bits % 64
         };
-        // `class` is an index into the weights above.
-        Some(match class {
-            0 => Fault::CorruptRecord(node, records_back),
-            1 => Fault::Misdirect(node, records_back),
-            2 => Fault::LoseWrite(node),
-            3 => Fault::CorruptVote(node),
-            _ => Fault::CorruptSnapshot(node),
-        })
+        // `kind` is an index into the weights above.
+        let (class, action) = match kind {
+            0 => (Class::CorruptRecord, Action::CorruptRecord { node, before }),
+            1 => (Class::MisdirectedWrite, Action::Misdirect { node, before }),
+            2 => (Class::LostWrite, Action::LoseWrite(node)),
+            3 => (Class::CorruptVote, Action::CorruptVote(node)),
+            _ => (Class::CorruptSnapshot, Action::CorruptSnapshot(node)),
+        };
+        Some(Fault::single(class, action))
     }
 }

@@ -3,6 +3,8 @@
 //! These faults use their own random stream, so they do not shift other faults.
 
 use super::{ClusterState, Fault};
+use crate::base::action::Action;
+use crate::base::fault_counts::Class;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::setup::{FaultPlan, Setup};
 
@@ -39,11 +41,12 @@ impl DiskFullInjector {
         let duration = rng.within(plan.duration_min, plan.duration_max);
         let targets_leader = rng.chance(plan.target_leader_per_million);
         let random_node = rng.within(1, state.nodes);
-        let free_bytes = rng.within(0, plan.fill_left_max);
+        let left = rng.within(0, plan.fill_left_max);
         let node = state
             .leader
             .filter(|_| targets_leader)
             .unwrap_or(random_node);
-        (state.down < plan.max_down).then_some((Fault::FillDisk(node, free_bytes), duration))
+        let fault = Fault::single(Class::DiskFull, Action::FillDisk { node, left });
+        (state.down < plan.max_down).then_some((fault, duration))
     }
 }

@@ -3,7 +3,9 @@
 //! replaces the old member with it, first as a learner, then as a voter. With an autopilot, the
 //! operator only adds the learner.
 
-use super::{AdminAction, AdminRequest, ClusterState, Fault};
+use super::{ClusterState, Fault, MembershipEdit, MembershipRequest};
+use crate::base::action::Action;
+use crate::base::fault_counts::Class;
 use crate::base::queue::NEVER;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::setup::Setup;
@@ -83,7 +85,7 @@ impl WipeInjector {
             // The wipe is skipped if the cluster cannot tolerate it now, so schedule a retry.
             // `on_machine_returned` cancels the retry if the wipe takes place.
             self.wipe_at = now + RETRY_DELAY;
-            return Some(Fault::Wipe(self.node_to_wipe));
+            return Some(Fault::single(Class::Wiped, Action::Wipe(self.node_to_wipe)));
         }
         self.operator_request_at = now + self.stream.within(1, MAX_POLL_INTERVAL);
         // Pick the wiped node that the operator replaces next. If only one node is wiped, draw no
@@ -94,12 +96,13 @@ impl WipeInjector {
         };
         let (old, new) = *self.replacements.get(choice)?;
         let has_autopilot = self.has_autopilot;
-        let action = AdminAction::Replace {
+        let edit = MembershipEdit::Replace {
             old,
             new,
             has_autopilot,
         };
         let leader = state.pick_leader(self.stream.bits())?;
-        Some(Fault::Replace(AdminRequest { leader, action }))
+        let request = MembershipRequest { leader, edit };
+        Some(Fault::Membership(Class::ReplaceWipedNode, request))
     }
 }
