@@ -35,9 +35,10 @@ impl Plugin for Hints {
                 cx.cluster.group_mut(group).hint_transmitting(replica, peer);
                 cx.count("hints.transmitting", 1);
                 let raft = cx.cluster.group(group).raft(replica);
-                let leader = raft.and_then(|raft| raft.view().leader());
-                if peer != replica && leader.is_some_and(|id| [replica, peer].contains(&id.0)) {
-                    cx.hinted_at.insert((group, replica), cx.cluster.now());
+                // A node with fixed timeouts ignores the hint.
+                if raft.is_some_and(|raft| raft.view().has_adaptive_timeouts()) {
+                    cx.hinted_at
+                        .insert((group, replica, peer), cx.cluster.now());
                 }
             }
             let sends_false_hints = self.rng.below(64) == 0;

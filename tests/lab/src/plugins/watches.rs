@@ -8,6 +8,7 @@ mod watchers;
 use super::clients::Observation;
 use super::users::AccessHistory;
 use crate::runner::{CheckError, Context, Plugin};
+use raftwerk_core::{Members, NodeId, Raft, quorum};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::{GroupView, NodeEvent};
 use raftwerk_wire::ids::GroupId;
@@ -58,10 +59,18 @@ impl Plugin for Watches {
                 state.access.observe(observation);
                 state.observe_leader(observation, cx.cluster.now());
             }
-            // A transmission hint counts as contact. A false one arrives even over a cut link.
+            // Transmission hints count as contact. A false one arrives even over a cut link.
             for (&replica, since) in &mut state.last_contact {
-                if let Some(&hinted_at) = cx.hinted_at.get(&(group, replica)) {
-                    *since = hinted_at.max(*since);
+                let view = cx.cluster.group(group).raft(replica).map(Raft::view);
+                if let Some(view) = view
+                    && let Some((leader, membership)) = view.leader().zip(view.membership())
+                {
+                    let hinted_at = |peer: NodeId| {
+                        let hint = cx.hinted_at.get(&(group, replica, peer.0));
+                        hint.copied().unwrap_or(0)
+                    };
+                    let contact = hinted_contact(view.id(), leader, &membership.members, hinted_at);
+                    *since = contact.max(*since).min(cx.cluster.now());
                 }
             }
             state.check_isolated(cx.cluster.group(group))?;
@@ -79,6 +88,26 @@ impl Plugin for Watches {
         }
         Ok(())
     }
+}
+
+/// The last time up to which hints justify a replica's belief in its leader. A follower needs a hint
+/// about the leader, and a leader needs hints about a quorum.
+fn hinted_contact(
+    replica: NodeId,
+    leader: NodeId,
+    members: &Members,
+    hinted_at: impl Fn(NodeId) -> u64,
+) -> u64 {
+    if replica != leader {
+        return hinted_at(leader);
+    }
+    quorum::agreed(members, |voter| {
+        if voter == leader {
+            u64::MAX
+        } else {
+            hinted_at(voter)
+        }
+    })
 }
 
 impl GroupWatches {
@@ -135,5 +164,26 @@ impl GroupWatches {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_needs_hints_about_a_quorum() {
+        let members = Members::of_voters((1..=5).map(NodeId));
+        let leader = NodeId(1);
+        // The hint about peer `n` arrived at time `10 * n`. Node 6 is no voter.
+        let contact = |replica, peers: &[u64]| {
+            let hinted_at = |NodeId(peer)| if peers.contains(&peer) { 10 * peer } else { 0 };
+            hinted_contact(NodeId(replica), leader, &members, hinted_at)
+        };
+        assert_eq!(contact(1, &[5]), 0);
+        assert_eq!(contact(1, &[1, 5, 6]), 0);
+        assert_eq!(contact(1, &[2, 5]), 20);
+        assert_eq!(contact(2, &[3, 4, 5]), 0);
+        assert_eq!(contact(2, &[1]), 10);
     }
 }

@@ -62,8 +62,8 @@ pub struct Context {
     pub(crate) backups: Vec<Backup>,
     /// The groups that a recovery replaced in this tick.
     pub(crate) recovered: Vec<GroupId>,
-    /// By group and replica, the time of the last transmission hint between a leader and a follower.
-    pub(crate) hinted_at: BTreeMap<(GroupId, u64), u64>,
+    /// By group, replica and peer, when the replica last accepted a transmission hint about the peer.
+    pub(crate) hinted_at: BTreeMap<(GroupId, u64, u64), u64>,
     /// The workloads' calls, polled by the `ledger` plug-in.
     pub(crate) clients: Clients,
     /// The rate of the last [`Event::Load`].
