@@ -211,6 +211,15 @@ fn nodes_bootstrap_join_leave_and_lose_disks() {
     assert_counters_reach("joining", AtLeast(2), rare);
 }
 
+/// A second cluster may serve at an address that no member guards. The check decides that by the
+/// same reasoning as the server, so a mistake in both would show only as more exemptions.
+#[test]
+fn few_runs_are_exempt_from_the_split_brain_check() {
+    let is_exempt = |seed: &u64| counters("joining", *seed).get("site.exempt_writes") > 0;
+    let exempt = Vec::from_iter((0..100).filter(is_exempt));
+    assert!(exempt.len() <= 5, "{exempt:?}");
+}
+
 #[test]
 fn old_clusters_overflow_their_tables() {
     let names = "site.locations_evicted site.former_members_evicted site.disk_ids_evicted

@@ -69,9 +69,11 @@ impl Site {
             self.counters.add("site.writes", 1);
             let is_split = match is_first_cluster {
                 true => self.writes.insert(revision, key).is_some(),
-                false => !is_deliberate && self.now.since(self.undetectable_at) > DETECTION_TIME,
+                false => self.now.since(self.undetectable_at) > DETECTION_TIME,
             };
-            if is_split {
+            if is_split && !is_first_cluster && is_deliberate {
+                self.counters.add("site.exempt_writes", 1);
+            } else if is_split {
                 return Err(format!("OneStore: host {index} wrote to a second store").into());
             }
         }
