@@ -4,6 +4,7 @@ pub mod encoding;
 pub mod hints;
 pub mod inherited;
 pub mod output;
+pub mod process_one;
 pub mod progress;
 pub mod terminal;
 

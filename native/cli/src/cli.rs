@@ -15,7 +15,7 @@ pub use crate::base::VERSION;
 pub use {crate::base::cluster_id, raftwerk_server::options::urls::member};
 
 use crate::base::output::{self, CommandKind, Failure, Output};
-use crate::base::{examples, hints, runtime};
+use crate::base::{examples, hints, process_one, runtime};
 use crate::client::{ClientFlags, execute, run_client, run_streaming};
 use crate::cluster::{access, maintenance, member, record, status};
 use crate::jobs::{elect, lease, lock, register};
@@ -264,6 +264,13 @@ pub fn main() -> ExitCode {
             let is_node = matches!(subcommand, CliCommand::Node(_) | CliCommand::Config(_));
             variables::warn_about_unknown(is_node);
         }
+    }
+    // `lock`, `elect` and `register` replace the handlers with their own.
+    if !matches!(
+        subcommand,
+        CliCommand::Play(_) | CliCommand::Check(_) | CliCommand::Node(_)
+    ) {
+        process_one::exit_on_stop_signals();
     }
     match subcommand {
         CliCommand::Play(flags) => serve("play", play::run(flags)),

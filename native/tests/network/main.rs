@@ -11,4 +11,5 @@ mod joining;
 #[path = "../launcher/mod.rs"]
 mod launcher;
 mod namespaces;
+mod process_one;
 mod volumes;
