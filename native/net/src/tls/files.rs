@@ -49,13 +49,14 @@ impl Files {
         check_start(cert, &chain[0])?;
         let validities = chain.iter().filter_map(Validity::of);
         self.record_expiry(cert, validities.min_by_key(|validity| validity.end));
-        match CertifiedKey::from_der(chain, self.key(key)?, &provider()) {
+        let private = self.key(key)?;
+        match CertifiedKey::from_der(chain, private.clone_key(), &provider()) {
             Ok(identity) => Ok(Arc::new(identity)),
             Err(Error::InconsistentKeys(_)) => Err(file_error(
                 key,
                 format!("the key does not match {}", cert.display()),
             )),
-            Err(_) => Err(own.unsupported_key()),
+            Err(_) => Err(own.unsupported_key(private.secret_der())),
         }
     }
 

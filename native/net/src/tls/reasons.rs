@@ -9,7 +9,10 @@ use std::path::Path;
 use tokio_rustls::rustls::pki_types::{CertificateDer, TrustAnchor, alg_id};
 use tokio_rustls::rustls::{CertificateError, Error, ExtendedKeyPurpose, RootCertStore};
 
-const KEY_TYPES: &str = "RSA with 2,048 to 4,096 bits, P-256, P-384 or Ed25519";
+const KEY_TYPES: &str = "RSA with 2,048, 3,072 or 4,096 bits, P-256, P-384 or Ed25519";
+
+/// The length of the encoded OID `id-ecPublicKey`.
+const EC_KEY_OID_BYTES: usize = 9;
 
 /// The most characters of a certificate's own text that a message repeats.
 const MAX_QUOTED_CHARS: usize = 500;
@@ -47,9 +50,18 @@ pub fn describe(error: &CertificateError) -> String {
             }
             _ => "lacks the extended key usage for client authentication (clientAuth)",
         },
-        Cause::NotValidForNameContext { .. } => {
-            let text = error.to_string();
-            return format!("is {}", escaped(text.trim_start_matches("certificate ")));
+        Cause::NotValidForNameContext {
+            expected,
+            presented,
+        } => {
+            let text = escaped(error.to_string().trim_start_matches("certificate "));
+            return match has_short_wildcard_for(&expected.to_str(), presented) {
+                true => format!(
+                    "is {text}. A wildcard needs at least two labels after it, so reissue the \
+                     certificate with each full name"
+                ),
+                false => format!("is {text}"),
+            };
         }
         _ => match webpki_error(error) {
             Some(webpki::Error::CaUsedAsEndEntity) => {
@@ -75,6 +87,15 @@ pub fn describe(error: &CertificateError) -> String {
         },
     };
     text.to_string()
+}
+
+/// Whether a wildcard such as `*.etcd` was meant to cover `name`. Go accepts it, but webpki does not.
+fn has_short_wildcard_for(name: &str, presented: &[String]) -> bool {
+    let [_, domain] = Vec::from_iter(name.split('.'))[..] else {
+        return false;
+    };
+    let wildcard = format!("\"*.{domain}\"");
+    presented.iter().any(|name| name.contains(&wildcard))
 }
 
 pub fn webpki_error(error: &CertificateError) -> Option<&webpki::Error> {
@@ -105,7 +126,17 @@ pub struct OwnFiles<'a> {
 
 impl OwnFiles<'_> {
     /// The error for a private key that ring cannot load.
-    pub fn unsupported_key(self) -> TlsError {
+    pub fn unsupported_key(self, der: &[u8]) -> TlsError {
+        // A key names its curve with the last part of these identifiers.
+        let mut curves = [alg_id::ECDSA_P256, alg_id::ECDSA_P384].into_iter();
+        if curves.any(|id| contains(der, &id.as_ref()[EC_KEY_OID_BYTES..])) {
+            let reason = format!(
+                "its curve is supported, but it probably lacks its optional public part, as keys \
+                 from Java's keytool do. Add that with: openssl ec -in {} -out complete.key",
+                quoted(self.key)
+            );
+            return file_error(self.key, reason);
+        }
         let cert = quoted(self.cert);
         // Signing the certificate with the new key replaces its public key.
         let start = format!(
@@ -222,6 +253,21 @@ fn quoted(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_wildcard_is_explained_only_if_it_would_match() {
+        for (name, wildcard, is_explained) in [
+            ("etcd-0.etcd", "*.etcd", true),
+            ("etcd-0.other", "*.etcd", false),
+            ("a.b.etcd", "*.etcd", false),
+        ] {
+            let text = describe(&CertificateError::NotValidForNameContext {
+                expected: name.try_into().unwrap(),
+                presented: vec![format!("DnsName({wildcard:?})")],
+            });
+            assert_eq!(text.contains("two labels"), is_explained, "{text}");
+        }
+    }
 
     #[test]
     fn names_from_a_certificate_are_escaped_and_shortened() {

@@ -83,6 +83,22 @@ fn printed_command_reissues_a_rejected_certificate() {
 }
 
 #[test]
+fn printed_command_completes_a_key_without_its_public_part() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    create_ca(dir, P256);
+    issue(dir, "node", &format!("{P256} {LEAF}"));
+    shell(
+        dir,
+        "openssl ec -in node.key -no_public | openssl pkcs8 -topk8 -nocrypt -out java.key",
+    );
+    let error = error_with(dir, "node.pem", "java.key", "ca.pem").unwrap();
+    let (_, command) = error.split_once("Add that with: ").expect(&error);
+    shell(dir, command);
+    assert_eq!(error_with(dir, "node.pem", "complete.key", "ca.pem"), None);
+}
+
+#[test]
 fn ca_file_is_named_only_if_it_is_at_fault() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
