@@ -4,11 +4,11 @@ services:
   # A new cluster waits for every listed node.
   size-3:
     environment:
-      RAFTWERK_JOIN: ${JOIN:-node1.localhost:7901,node2.localhost:7902,node3.localhost:7903}
+      RAFTWERK_JOIN: node1.localhost:7901,node2.localhost:7902,node3.localhost:7903
     networks: { default: { aliases: [node] } }
   size-5:
     environment:
-      RAFTWERK_JOIN: ${JOIN:-node1.localhost:7901,node2.localhost:7902,node3.localhost:7903,node4.localhost:7904,node5.localhost:7905}
+      RAFTWERK_JOIN: node1.localhost:7901,node2.localhost:7902,node3.localhost:7903,node4.localhost:7904,node5.localhost:7905
     networks: { default: { aliases: [node] } }
   size-unset:
     extends: size-3
@@ -22,6 +22,6 @@ services:
   # `down`. A node that stands by must neither fail `up --wait` nor get requests for `node`.
   extra-unset:
     environment:
-      RAFTWERK_JOIN: ${JOIN:-node1.localhost:7901,node2.localhost:7902,node3.localhost:7903}
+      RAFTWERK_JOIN: node1.localhost:7901,node2.localhost:7902,node3.localhost:7903
       RAFTWERK_KEEP_SIZE: "true"
     healthcheck: { disable: true }

@@ -12,7 +12,6 @@ NOT_RUN_HERE = {
     "docs/reference/kubernetes-control-plane.md": "tests/conformance follows the same steps",
     "docs/use/poll.md": "containers.py runs it",
     "docs/use/programs.md": "tests/examples runs its programs",
-    "docs/reference/upgrade-from-older.md": "needs the containers of an earlier release",
     "docs/start/install.md": "compiles the project",
     "docs/learn/sharing.md": "compiles the project",
     "docs/learn/teaching.md": "compiles the project",

@@ -232,7 +232,7 @@ pub const STEPS: &[Step] = &[
     step("cross-check", When::All, "the server compiles for macOS, and xtask for Windows", cross_check::run).needing(&[cross_check::NEEDS]),
     step("conformance", When::All, "part of etcd's end-to-end suite, and Patroni's etcd client",
         |workspace| conformance::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[conformance::QUICK]).timing_sensitive(),
-    step("examples", When::All, "the manual's Python, Go and Rust programs", examples::run)
+    step("examples", When::All, "the manual's programs in four languages, its web page and its test fixture", examples::run)
         .needing(&[examples::NEEDS]).building(build_server).timing_sensitive(),
     step(
         "mutants",
@@ -262,7 +262,7 @@ pub const STEPS: &[Step] = &[
     step(
         "upgrade",
         When::Soak,
-        "a rolling upgrade from each release",
+        "a rolling upgrade from the last release, and its rollback",
         upgrade::run,
     ).running(&[PROCESSES]).needing(&[&[setup::GIT]]).timing_sensitive(),
     step(
@@ -300,7 +300,7 @@ pub const STEPS: &[Step] = &[
     step(
         "core-semver",
         When::All,
-        "the core's public API is compatible with version 0.9.0",
+        "the core's public API is compatible with the last release",
         core_crate::semver,
     )
     .needing(&[&[setup::GIT]]),
