@@ -8,6 +8,8 @@ mod renewal;
 use crate::common::{Cluster, TIMEOUT};
 use authority::Authority;
 use raftwerk_net::tls::{ClientTlsOptions, NODE_PROTOCOL, client_config};
+use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::ranges::RangesView;
 use std::fs::{copy, write};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -321,6 +323,30 @@ fn plaintext_peer_port_serves_no_clients_if_they_need_certificates() {
     cluster.expect_curl(&format!("{api}/kv/city?node=1"), "Basel");
     cluster.expect_curl(&format!("{api}/past"), r#""node":1,"boot""#);
     cluster.expect_curl(&format!("{WEBSOCKET} {api}/observe?node=1"), "101 Switch");
+}
+
+/// `range recover` downloads the surviving replica from its node's peer URL.
+#[tokio::test]
+async fn range_recovers_if_peer_ports_serve_no_clients() {
+    let cluster = Cluster::reserve_addresses(6);
+    Authority::new(cluster.directory(), "ca");
+    let flags = "--initial-cluster 1=@1,2=@2,3=@3,4=@4,5=@5 --autopilot-dead-ms 600000 \
+                 --client-ca ca.pem --require-client-cert --etcd-listen https://127.0.0.1:0";
+    let mut nodes = Vec::from_iter((1..=5).map(|id| {
+        let client_url = if id == 1 { ",http://@6" } else { "" };
+        let flags = format!("--listen @{id} {flags}{client_url}");
+        (NodeId(id), cluster.launch_node(id, &flags))
+    }));
+    cluster.expect_cli("status --check --endpoint @6", SUCCESS);
+    cluster.expect_change("range add low a..b --endpoint @6", SUCCESS);
+    cluster.expect_cli("status --check --endpoint @6", SUCCESS);
+    let view: RangesView = cluster.client(6).try_json("/v1/ranges").await.unwrap();
+    let replicas = view.map.named("low").unwrap().replicas.iter();
+    let hosts = replicas.map(|replica| replica.node);
+    let lost = Vec::from_iter(hosts.filter(|node| *node != NodeId(1)).take(2));
+    nodes.retain(|(id, _)| !lost.contains(id));
+    cluster.expect_cli("status --timeout 2 --endpoint @6", "range recover low");
+    cluster.expect_change("range recover low --yes --endpoint @6", SUCCESS);
 }
 
 #[test]

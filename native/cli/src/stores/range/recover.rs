@@ -275,7 +275,7 @@ impl Driver for Recovery<'_> {
         node: NodeId,
         incoming_migration: Option<&KeyMigration>,
     ) -> Result<Saved<PathBuf>, Failure> {
-        let at_node = |endpoints: &Endpoints| endpoints.only(self.url(node), endpoints.timeout());
+        let at_node = |endpoints: &Endpoints| endpoints.at_peer_url(self.url(node));
         let Some(migration) = incoming_migration else {
             let file = file_for(&self.range.name, node, self.flags)?;
             return Ok(save_replica(
