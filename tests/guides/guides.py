@@ -54,6 +54,8 @@ TLS_NODE = """raftwerk node --data n1 --bootstrap --listen https://:7878 2> n1.l
     eventually 'cp n1/tls/ca.pem .'
     eventually 'raftwerk list --endpoint https://:7878 --cacert ca.pem'
 """
+MACHINES = f'export DOCS={quote(str(ROOT / "docs"))}; . "$DOCS/../tests/guides/machines.sh"'
+DEPLOYED = Guide("docs/operate/deploy.md", MACHINES).script() + "unset -f sleep\n" + HEALTHY
 # Five voters, so that a range can lose its quorum while `main` keeps its own.
 FIVE_NODES = """start() {
       raftwerk node --id $1 --data n$1 --listen :$((7877 + $1)) --cluster 1 \\
@@ -124,7 +126,7 @@ GUIDES = [
     ),
     Guide(
         "docs/operate/deploy.md",
-        f'export DOCS={quote(str(ROOT / "docs"))}; . "$DOCS/../tests/guides/machines.sh"',
+        MACHINES,
         # An empty cluster skips its first backup. Host A makes one when it restarts.
         check="""
             RAFTWERK_USER=shop:$(cat shop.password) raftwerk get hello || true
@@ -245,8 +247,19 @@ GUIDES = [
     ),
     Guide(
         "docs/operate/runbook.md",
-        CLUSTER + "raftwerk put old/1 unused; journalctl() { cat n1.log; }",
-        prints=("deleted 1 key",),
+        DEPLOYED + "raftwerk put old/1 unused; mkdir leaked; cp *.password leaked",
+        before={"rescue.key": "raftwerk access; mv root.password leaked/lost.password"},
+        # A node has just restarted.
+        replace={"rm rescue.key": "cp rescue.key leaked; rm rescue.key\n" + HEALTHY},
+        check="""raftwerk get shop/open --user shop --password-file shop.password
+            for login in shop:shop root:root root:lost; do
+              raftwerk get shop/open --user ${login%:*} --password-file leaked/${login#*:}.password \\
+                2> rejection || true
+              grep 'invalid user name or password' rejection
+            done
+            unset RAFTWERK_USER RAFTWERK_PASSWORD_FILE
+            if raftwerk access --cert rescue.pem --key leaked/rescue.key; then false; fi""",
+        prints=("deleted 1 key", 'delete user "shop": ok'),
     ),
     Guide(
         "docs/operate/security.md",

@@ -34,16 +34,20 @@ systemctl() {
       while test -e "/proc/$pid/fd/1"; do sleep 1; done
       rm "$ROOT/pid"
       ;;
+    "restart raftwerk") systemctl stop raftwerk && systemctl start raftwerk ;;
     *) return 1 ;;
   esac
 }
+
+# Outside `ssh`, the reader is on host A.
+journalctl() { cat "${ROOT:-$A}/log"; }
 
 # The page waits for as long as a person does.
 sleep() {
   ((SECONDS < 60)) && command sleep 0.05
 }
 
-export -f apt-get install systemctl sleep
+export -f apt-get install journalctl systemctl sleep
 trap 'kill -KILL $(cat ./*/pid); tail ./*/log >&2' EXIT
 mkdir -p target/package
 touch target/package/raftwerk_0_all.deb
