@@ -239,7 +239,11 @@ def test_W33_a_watch_without_the_right_or_a_token_is_canceled_with_the_reason(gu
         assert answer.cancel_reason == "rpc error: code = " + reason
 
 
-def test_the_gateway_takes_the_bare_token_as_authorization(guarded, ada):
+def test_the_gateway_takes_the_bare_token_as_authorization_or_metadata(guarded, ada):
     token = dict(ada.metadata)["token"]
     for key, sent, status in ("YQ==", token, 200), ("eg==", token, 403), ("YQ==", "wrong", 401):
-        assert guarded.json("/v3/kv/range", {"key": key}, Authorization=sent)[0] == status
+        for header in "Authorization", "Grpc-Metadata-Token", "Grpc-Metadata-Authorization":
+            assert guarded.json("/v3/kv/range", {"key": key}, **{header: sent})[0] == status
+    # A proxy in front of the node may use `Authorization` for its own login.
+    both = {"Authorization": "Basic eDp5", "Grpc-Metadata-Token": token}
+    assert guarded.json("/v3/kv/range", {"key": "YQ=="}, **both)[0] == 200

@@ -168,7 +168,10 @@ fn head(path: &'static str, headers: &HeaderMap) -> CallHeaders {
     let get = |name| headers.get(name).map(|value| value.as_bytes());
     // A browser can set no other header on a WebSocket, so it sends its token in this one.
     let websocket_token = || get("sec-websocket-protocol")?.strip_prefix(b"Bearer,");
-    let token = get("authorization")
+    // etcd passes each `Grpc-Metadata-` header on as gRPC metadata, where `token` takes precedence.
+    let token = get("grpc-metadata-token")
+        .or_else(|| get("authorization"))
+        .or_else(|| get("grpc-metadata-authorization"))
         .or_else(websocket_token)
         .unwrap_or_default();
     CallHeaders {
