@@ -263,7 +263,7 @@ async fn bootstrap_waits_for_all_initial_members() {
     for id in [1, 2] {
         wait_until_reads_are_rejected(&cluster, id, "waits for node 3:").await;
     }
-    // A feature level says which formats a node's binary supports, and the cluster uses the lowest
+    // A feature level says which formats a node's binary supports, and the status has the lowest
     // level of its members. Node 3 has never connected, so its level is unknown and must not count.
     let node_status = cluster.status(1).await;
     let [connected, _, never_connected] = &node_status.members[..] else {

@@ -62,16 +62,12 @@ async fn unmoved_keys_keep_their_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn migration_is_aborted_while_a_version_is_unknown() {
+async fn unstarted_learner_does_not_block_a_migration() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
     let revision = write_twice(&cluster, "a");
     let absent = Cluster::reserve_addresses(1);
     cluster.run_all(&[&format!("member add 2 {}", absent.url(1))]);
-    let error = cluster.run(1, "range add low b..t").unwrap_err();
-    assert!(error.contains("its version is unknown"), "{error}");
-    assert_history(&cluster, "a", revision, KEPT).await;
-
-    cluster.run_all(&["put c 1", "member remove 2", "range add low b..t", "get c"]);
+    cluster.run_all(&["put c 1", "range add low b..t", "get c --range low"]);
     assert_history(&cluster, "a", revision, KEPT).await;
 }
