@@ -253,8 +253,8 @@ GUIDES = [
         replace={"rm rescue.key": "cp rescue.key leaked; rm rescue.key\n" + HEALTHY},
         check="""raftwerk get shop/open --user shop --password-file shop.password
             for login in shop:shop root:root root:lost; do
-              raftwerk get shop/open --user ${login%:*} --password-file leaked/${login#*:}.password \\
-                2> rejection || true
+              raftwerk get shop/open --user ${login%:*} \\
+                --password-file leaked/${login#*:}.password 2> rejection || true
               grep 'invalid user name or password' rejection
             done
             unset RAFTWERK_USER RAFTWERK_PASSWORD_FILE

@@ -1,3 +1,5 @@
+//! Tests the text of audit lines, and which of them are rate-limited.
+
 use super::*;
 use raftwerk_kv::{Operation, Put, Transaction};
 use raftwerk_node::access::Change;
