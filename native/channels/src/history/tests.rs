@@ -43,6 +43,7 @@ fn state(now: u64) -> Report {
         kind: "command".into(),
         text: format!("put key-{index}=a value of some length"),
         command: None,
+        command_kind: None,
         redacted: Some(Box::new(RedactedSummary {
             text: format!("put key-{index}=…"),
             command: None,

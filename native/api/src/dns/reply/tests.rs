@@ -1,3 +1,5 @@
+//! Whole queries and responses, from a store without a cluster.
+
 use super::*;
 use crate::dns::{NodeUrls, key_of};
 use ResponseCode::{NXDomain, NoError, Refused, ServFail};
