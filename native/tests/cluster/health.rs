@@ -69,7 +69,7 @@ async fn follower_behind_a_cut_link_is_not_reported_as_lagging() {
     // must report only `silent` as lagging, and `cut_off` as unreachable instead.
     let names_only_silent = |status: &Status| {
         let is_lagging = |node: u64| {
-            let text = format!("on node {node} is over");
+            let text = format!("node {node} is over");
             let mut problems = status.problems.iter();
             problems.any(|problem| problem.message.contains(&text))
         };
