@@ -15,6 +15,7 @@
 //! | `monitor`        | Notices and rewrites a running node's missing files           |
 //! | `inspect`        | Read-only inspection of a directory                           |
 //! | `recover`        | Creates a new cluster from the last surviving directory       |
+//! | `replace`        | Replaces a file atomically                                    |
 //! | `backup`         | The backup file format                                        |
 //! | `older_versions` | Readers and converters for older on-disk formats              |
 
@@ -33,6 +34,7 @@ pub mod ownership;
 mod progress;
 #[cfg(not(feature = "mutants"))]
 pub mod recover;
+pub mod replace;
 pub mod snapshots;
 pub mod volume;
 #[cfg(not(feature = "mutants"))]

@@ -1,9 +1,10 @@
 //! Small JSON files that are replaced atomically.
 
+use crate::replace::replace_file;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::Path;
 
 /// The size limit of these files.
@@ -19,12 +20,7 @@ pub fn write_json<T: Serialize>(dir: &Path, name: &str, value: &T) -> io::Result
     if text.len() as u64 > MAX_FILE_BYTES {
         return Err(io::Error::other("the file would exceed its size limit"));
     }
-    let temp = dir.join(format!("{name}.new"));
-    let mut file = File::create(&temp)?;
-    file.write_all(&text)?;
-    file.sync_all()?;
-    std::fs::rename(&temp, dir.join(name))?;
-    File::open(dir)?.sync_all()
+    replace_file(&dir.join(name), "new", 0o666, &text)
 }
 
 /// Reads a file; `None` if it does not exist.

@@ -6,6 +6,9 @@
 //! covers only one certificate. The one for peers grants full access, so it exists only in memory.
 //! Nothing expires, because every node's host has the CA's key anyway.
 
+#[path = "../../../disk/src/replace.rs"]
+mod replace;
+
 use super::files::{Files, file_error};
 use super::{Sources, TlsError, provider};
 
@@ -16,8 +19,8 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::fs::{DirBuilder, File};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::rustls::client::verify_server_name;
@@ -202,16 +205,7 @@ fn create_private_dir(dir: &Path) -> io::Result<()> {
 
 /// Writes a private file atomically.
 fn write(dir: &Path, name: &str, text: &str) -> io::Result<()> {
-    let temp = dir.join(format!("{name}.new"));
-    // A leftover would keep its mode. If it cannot be removed, opening fails.
-    let _ = std::fs::remove_file(&temp);
-    let mut options = File::options();
-    options.write(true).create_new(true).mode(0o600);
-    let mut file = options.open(&temp)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    std::fs::rename(&temp, dir.join(name))?;
-    File::open(dir)?.sync_all()
+    replace::replace_file(&dir.join(name), "new", 0o600, text.as_bytes())
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::display;
 use crate::base::output::Failure;
+use raftwerk_disk::replace::replace_file;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -40,15 +41,10 @@ fn write_and_rename(path: &Path, text: &str) -> io::Result<()> {
         Some(_) => fs::canonicalize(path)?,
         None => path.to_path_buf(),
     };
-    let partial = path.with_added_extension(format!("{}.partial", std::process::id()));
-    write_new(&partial, text)?;
-    existing
-        .map_or(Ok(()), |old| {
-            fs::set_permissions(&partial, old.permissions())
-        })
-        .and_then(|()| fs::rename(&partial, &path))
-        .inspect_err(|_| drop(fs::remove_file(&partial)))?;
-    sync_directory(&path)
+    let temp_extension = format!("{}.partial", std::process::id());
+    // The values may be secrets.
+    replace_file(&path, &temp_extension, 0o600, text.as_bytes())?;
+    existing.map_or(Ok(()), |old| fs::set_permissions(&path, old.permissions()))
 }
 
 fn write_new(path: &Path, text: &str) -> io::Result<()> {
