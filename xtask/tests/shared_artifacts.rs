@@ -22,12 +22,22 @@ fn resolved_features(selection: &[&str]) -> BTreeSet<String> {
 
 #[test]
 fn each_default_crate_resolves_the_same_features_alone() {
-    let together = resolved_features(&[]);
+    check_target("host-tuple");
+}
+
+/// CI also runs the test above on macOS, where some crates have other dependencies.
+#[test]
+fn each_default_crate_resolves_the_same_features_alone_on_macos() {
+    check_target("aarch64-apple-darwin");
+}
+
+fn check_target(target: &str) {
+    let together = resolved_features(&["--target", target]);
     let members = cargo(&["tree", "--depth=0", "--prefix=none"]);
     let members = Vec::from_iter(members.lines().filter_map(|line| line.split_once(' ')));
     assert!(!members.is_empty());
     for (name, _) in members {
-        let alone = resolved_features(&["-p", name]);
+        let alone = resolved_features(&["--target", target, "-p", name]);
         let differing = Vec::from_iter(alone.difference(&together));
         assert!(
             differing.is_empty(),
