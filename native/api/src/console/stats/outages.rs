@@ -125,26 +125,30 @@ pub fn find(mut reports: Vec<LinkReport>, now: u64) -> Vec<Outage> {
     kept
 }
 
-/// Replaces the outage of a node that none of its peers noticed with outages of those peers.
+/// Replaces the outage of a node with outages of its peers, if they noticed it only as it ended. Peers that
+/// never noticed were running, and only the node's outgoing links had failed.
 fn blame_hung_peers(outages: &[Outage], reports: &[LinkReport], now: u64) -> Vec<Outage> {
+    let nodes = BTreeSet::from_iter(reports.iter().flat_map(|report| [report.node, report.peer]));
     let mut all = Vec::new();
     for &outage in outages {
-        // A peer may have noticed only as it woke, just before the end.
-        let noticed_by = outage.end.unwrap_or(now).saturating_sub(SPREAD_MS);
-        let lost = |node: u64, peer: u64| {
+        let end = outage.end.unwrap_or(now);
+        let before_end = end.saturating_sub(SPREAD_MS);
+        // Whether `node` missed `peer` at some time from the start of the outage to `until`.
+        let lost = |node: u64, peer: u64, until: u64| {
             let own = reports
                 .iter()
                 .filter(|report| (report.node, report.peer) == (node, peer));
             let (earlier, later): (Vec<&LinkReport>, _) =
                 own.partition(|report| report.at <= outage.start);
             let mut during = earlier.last().into_iter().chain(&later);
-            during.any(|report| report.at <= noticed_by && report.is_up == Some(false))
+            during.any(|report| report.at <= until && report.is_up == Some(false))
         };
-        let peers = BTreeSet::from_iter(reports.iter().map(|report| report.peer));
-        if outage.peer.is_some()
-            || noticed_by <= outage.start
-            || peers.iter().any(|peer| lost(*peer, outage.node))
-        {
+        let was_noticed = |until| nodes.iter().any(|peer| lost(*peer, outage.node, until));
+        let have_peers_hung = outage.peer.is_none()
+            && outage.start < before_end
+            && !was_noticed(before_end)
+            && was_noticed(end + SPREAD_MS);
+        if !have_peers_hung {
             all.push(outage);
             continue;
         }
@@ -152,12 +156,13 @@ fn blame_hung_peers(outages: &[Outage], reports: &[LinkReport], now: u64) -> Vec
             outages.iter().any(|other| {
                 (other.node, other.peer) == (peer, None)
                     && other.start <= outage.start + SPREAD_MS
-                    && other.end.is_none_or(|end| end >= noticed_by)
+                    && other.end.is_none_or(|end| end >= before_end)
             })
         };
-        let hung = peers
-            .into_iter()
-            .filter(|peer| lost(outage.node, *peer) && !had_failed(*peer));
+        let hung = nodes
+            .iter()
+            .copied()
+            .filter(|peer| lost(outage.node, *peer, before_end) && !had_failed(*peer));
         all.extend(hung.map(|node| Outage { node, ..outage }));
     }
     all
@@ -270,13 +275,11 @@ mod tests {
         let by_s1 = [(1, 2, 10, Some(25)), (1, 3, 10, Some(25))];
         let with = |others: &[_]| outages(&[1, 2, 3], &[&by_s1[..], others].concat());
         let on_waking = [(2, 1, 24, Some(25)), (3, 1, 24, Some(25))];
-        for others in [&[][..], &on_waking] {
-            assert_eq!(with(others), ["S2 10..25", "S3 10..25"]);
+        assert_eq!(with(&on_waking), ["S2 10..25", "S3 10..25"]);
+        let at_once = [(2, 1, 9, Some(25)), (3, 1, 13, Some(25))];
+        for others in [&at_once[..], &[]] {
+            assert_eq!(with(others), ["S1 10..25"]);
         }
-        assert_eq!(
-            with(&[(2, 1, 9, Some(25)), (3, 1, 13, Some(25))]),
-            ["S1 10..25"]
-        );
     }
 
     #[test]
