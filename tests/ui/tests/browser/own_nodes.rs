@@ -187,7 +187,7 @@ async fn a_ranges_stage_writes_its_own_keys_and_transfers_its_leadership() -> Re
     browser.wait_for(has_no_banner).await?;
 
     browser.goto(&range).await?;
-    wait_for_key(&browser, "users/demo/x2").await?;
+    wait_for_key(&browser, "users/demo/x").await?;
     cli(&url, &["range", "remove", "users"])?;
     browser
         .wait_for_text(".toast", "users was merged or removed")
