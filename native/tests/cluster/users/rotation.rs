@@ -173,8 +173,12 @@ async fn console_streams_end_with_their_password() {
     let cluster = &sharded().await;
     change_access(cluster, json!({"do": "enable"})).await;
     let main = &GROUPS[0];
-    let ada = main.client(cluster, 1, &log_in(cluster, "ada").await);
-    let root = main.client(cluster, 1, &log_in(cluster, "root").await);
+    let client_of = async |user| {
+        let login = [("authorization", log_in(cluster, user).await)];
+        cluster.client(1).with_headers(&login)
+    };
+    let ada = client_of("ada").await;
+    let root = client_of("root").await;
     let mut bystander = root.websocket("/v1/observe").await;
     let mut streams = Vec::new();
     for query in ["", "?node=2", "?range=r"] {
