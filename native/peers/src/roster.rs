@@ -88,7 +88,10 @@ impl Roster {
 
     /// Merges the used IDs that another node has reported, as inclusive ranges.
     pub(crate) fn merge_reported_ids(self: &Arc<Self>, node: NodeId, ranges: Vec<[u64; 2]>) {
-        self.known.lock().id_reporters.insert(node);
+        // A member knows at least its own ID once it has caught up, so an empty list is no report.
+        if !ranges.is_empty() {
+            self.known.lock().id_reporters.insert(node);
+        }
         self.add_used(ranges);
     }
 

@@ -118,6 +118,12 @@ impl Harness {
         harness
     }
 
+    /// Commits a label, as another node would.
+    fn add_label(&mut self, label: NodeLabel) {
+        self.map.labels.push(label);
+        self.map.generation += 1;
+    }
+
     /// Runs a round per second, and applies the membership changes.
     fn run_seconds(&mut self, seconds: u64) {
         for _ in 0..seconds {
@@ -336,7 +342,7 @@ fn own_pause_neither_counts_against_a_member_nor_clears_its_record() {
 fn keep_size_holds_under_a_leader_without_the_flag() {
     for (nodes, voters) in [(4, vec![1, 2, 4]), (5, vec![1, 2, 3, 4, 5])] {
         let mut leader = Harness::self_healing(nodes);
-        leader.map.labels.push(NodeLabel {
+        leader.add_label(NodeLabel {
             keeps_size: true,
             ..leader.map.label(NodeId(3))
         });
@@ -362,10 +368,7 @@ fn keep_size_ends_with_the_last_flag() {
 fn keep_size_does_not_keep_a_preemptible_node() {
     let mut harness = Harness::self_healing(5);
     harness.placement.options.keeps_size = true;
-    harness
-        .map
-        .labels
-        .push(harness.map.own_label(NodeId(5), true));
+    harness.add_label(harness.map.own_label(NodeId(5), true));
     harness.unreachable = Some(NodeId(5));
     harness.run_seconds(30);
     assert!(!harness.members.contains_key(&NodeId(5)));
@@ -383,7 +386,7 @@ fn keep_size_lets_a_voter_leave() {
     assert!(label.keeps_size && label.leaving);
 
     let mut leader = Harness::self_healing(5);
-    leader.map.labels.push(NodeLabel {
+    leader.add_label(NodeLabel {
         node: NodeId(5),
         ..label
     });
