@@ -34,7 +34,6 @@ use crate::time::{Span, Time};
 use crate::trace::{Cause, Timer, TransferReason};
 use crate::types::{Index, NodeId};
 use std::collections::VecDeque;
-use std::hash::{Hash, Hasher};
 
 /// The election timeout grows to at most 32 times the configured one.
 const MAX_DOUBLINGS: u32 = 5;
@@ -50,7 +49,7 @@ const HUNG_DISK_TIMEOUTS: u64 = 8;
 /// first three terms of a back-off are shorter.
 const RESEND_TIMEOUTS: u64 = 4;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Adaptive {
     pub enabled: bool,
     /// The terms that this node has entered since it last knew a leader, up to the number that
@@ -80,17 +79,6 @@ struct UnsyncedBatch {
     appended_at: Time,
     /// Never, until the other voters commit it.
     resign_at: Time,
-}
-
-impl Hash for Adaptive {
-    /// Adds nothing while off, because saved simulator runs contain hashes without this field.
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        if self.enabled {
-            (self.leaderless_terms, self.base_timeout, &self.unsynced).hash(hasher);
-            (self.hung_at, self.sync_latency, self.write_paused).hash(hasher);
-            (self.resend_at, self.grace).hash(hasher);
-        }
-    }
 }
 
 impl Adaptive {

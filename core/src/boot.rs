@@ -123,7 +123,7 @@ impl Raft {
             last_delivered: snapshot_index,
             last_applied: snapshot_index,
             held_vote: None,
-            learner_campaign: Default::default(),
+            learner_must_campaign: false,
             no_vote_period: NoVotePromise::default(),
             ack: AckState::default(),
             reads: FollowerReads::default(),
@@ -144,7 +144,7 @@ impl Raft {
             must_build_outputs: true,
             cause: Cause::Boot,
             tracer: Tracer::default(),
-            uncapped_commit: Default::default(),
+            uncapped_commit: false,
             adaptive: Default::default(),
         };
         // Request IDs start at a random value, so that replies from before a restart cannot match.

@@ -53,7 +53,7 @@ impl Raft {
         // A learner that has rejected a candidate with an older log may campaign itself, since
         // otherwise no node might win. Clearing the flag limits the learner to one attempt.
         let may_campaign = self.may_campaign();
-        self.learner_campaign.is_due = false;
+        self.learner_must_campaign = false;
         if !may_campaign {
             self.trace_skipped_election();
             return self.forget_leader();
@@ -90,7 +90,7 @@ impl Raft {
             && !self.is_suspect()
             && (latest.is_some_and(is_voter)
                 || before.is_some_and(is_voter)
-                || self.learner_campaign.is_due)
+                || self.learner_must_campaign)
     }
 
     /// Forgets the leader, as a candidate or pre-candidate must.

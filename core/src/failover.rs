@@ -23,7 +23,6 @@ use crate::state::State;
 use crate::time::{Span, Time};
 use crate::trace::Cause;
 use crate::types::{LogId, NodeId};
-use std::hash::{Hash, Hasher};
 
 /// Consecutive voters start this fraction of a heartbeat interval apart.
 const SLOTS_PER_HEARTBEAT: u64 = 5;
@@ -32,7 +31,7 @@ const SLOTS_PER_HEARTBEAT: u64 = 5;
 /// to reconnect, and one for its heartbeat.
 const RECONNECT_HEARTBEATS: u64 = 3;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Failover {
     /// Set while the leader of the current term is reported as stopped.
     next: Option<EarlyPreVote>,
@@ -54,15 +53,6 @@ impl Failover {
 
     pub fn cancel(&mut self) {
         self.next = None;
-    }
-}
-
-impl Hash for Failover {
-    /// Adds nothing while unset, because saved simulator runs contain hashes without this field.
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        if let Some(next) = self.next {
-            next.hash(hasher);
-        }
     }
 }
 
@@ -116,7 +106,7 @@ impl Raft {
             return;
         };
         // A learner may campaign in one special case, but only after a full election timeout.
-        if self.may_campaign() && !self.learner_campaign.is_due {
+        if self.may_campaign() && !self.learner_must_campaign {
             self.cause = Cause::Link(next.stopped);
             // A voter rejects this pre-vote if it has not yet noticed that the leader has stopped,
             // so schedule a retry.

@@ -85,7 +85,7 @@ impl Raft {
     /// This also holds if the consistency check then fails.
     pub(crate) fn follow(&mut self, from: NodeId) {
         // There is a leader, so a learner has no reason to campaign.
-        self.learner_campaign.is_due = false;
+        self.learner_must_campaign = false;
         if !matches!(self.state, State::Follower) {
             // Figure 2, Candidates: on AppendEntries from a new leader, convert to follower.
             let reason = FollowerReason::LeaderSpoke { leader: from };

@@ -51,7 +51,7 @@ impl Raft {
         let removed_peers = self.peers_to_notify(members, membership_index);
         let others = members.all().into_iter().filter(|node| *node != own_id);
         let others = others.chain(removed_peers.keys().copied());
-        self.learner_campaign.is_due = false;
+        self.learner_must_campaign = false;
         self.leader = Some(own_id);
         self.leader_heard = None;
         self.adaptive.on_leader_known();

@@ -39,23 +39,6 @@
 
 use crate::raft::Raft;
 use crate::trace::VoteRefusal;
-use std::hash::{Hash, Hasher};
-
-/// Whether this learner must campaign at its next election timeout. That is so if it has blocked a
-/// candidate since its last election timeout or leader contact.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LearnerCampaign {
-    pub is_due: bool,
-}
-
-impl Hash for LearnerCampaign {
-    /// Adds nothing while unset, because saved simulator runs contain hashes without this field.
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        if self.is_due {
-            hasher.write_u8(1);
-        }
-    }
-}
 
 impl Raft {
     /// Makes this learner campaign at its next election timeout if it has just rejected a candidate
@@ -70,7 +53,7 @@ impl Raft {
             && membership.members.learners.contains(&self.id())
             && theirs > membership.id
         {
-            self.learner_campaign.is_due = true;
+            self.learner_must_campaign = true;
         }
     }
 }

@@ -8,7 +8,6 @@ use crate::config::Config;
 use crate::durability::Durability;
 use crate::failover::Failover;
 use crate::io::{Fence, Outcome, Output, Refusal, Suspicion};
-use crate::learner_campaign::LearnerCampaign;
 use crate::lease::NoVotePromise;
 use crate::log::Log;
 use crate::membership::{Members, Membership};
@@ -16,7 +15,6 @@ use crate::message::{AgeToken, AppendResult, Body, Message};
 use crate::outputs::Outputs;
 use crate::quorum_reads::QuorumReads;
 use crate::reads::FollowerReads;
-use crate::replication::UncappedCommit;
 use crate::rng::Rng;
 use crate::snapshot::Snapshots;
 use crate::staleness::Staleness;
@@ -61,9 +59,9 @@ pub struct Raft {
     pub(crate) last_applied: Index,
     /// The candidate whose vote response is waiting for `votedFor` to reach the disk.
     pub(crate) held_vote: Option<NodeId>,
-    /// Due on a learner that has rejected a candidate with an older log, and so must campaign
-    /// itself.
-    pub(crate) learner_campaign: LearnerCampaign,
+    /// Set on a learner that has rejected a candidate with an older log since its last election
+    /// timeout or leader contact. It must campaign at its next election timeout.
+    pub(crate) learner_must_campaign: bool,
     /// With lease reads, this node grants no vote until this period ends.
     pub(crate) no_vote_period: NoVotePromise,
     /// The replies that this follower still has to send.
@@ -99,7 +97,8 @@ pub struct Raft {
     /// The current input, for trace events.
     pub(crate) cause: Cause,
     pub(crate) tracer: Tracer,
-    pub(crate) uncapped_commit: UncappedCommit,
+    /// See [`Raft::set_uncapped_leader_commit`].
+    pub(crate) uncapped_commit: bool,
     pub(crate) adaptive: Adaptive,
 }
 

@@ -12,23 +12,6 @@ use crate::staleness::LeaderProof;
 use crate::state::State;
 use crate::trace::{Cause, IgnoreReason, Kind, Pace, Timer};
 use crate::types::{Entries, Index, Lane, LogId, NodeId, Round, SnapshotMeta};
-use std::hash::{Hash, Hasher};
-
-/// Whether AppendEntries carries the leader's whole `commitIndex`. See
-/// [`Raft::set_uncapped_leader_commit`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct UncappedCommit {
-    enabled: bool,
-}
-
-impl Hash for UncappedCommit {
-    /// Adds nothing while unset, because saved simulator runs contain hashes without this field.
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        if self.enabled {
-            hasher.write_u8(1);
-        }
-    }
-}
 
 impl Raft {
     /// Makes this node, as leader, send its `commitIndex` as `leaderCommit`, exactly as in Figure 2.
@@ -41,7 +24,7 @@ impl Raft {
     /// Both settings are safe, and nodes may mix them: a follower commits only entries that it has
     /// matched against the current leader's log, and applies only those that are on its own disk.
     pub fn set_uncapped_leader_commit(&mut self, enabled: bool) {
-        self.uncapped_commit = UncappedCommit { enabled };
+        self.uncapped_commit = enabled;
     }
 
     /// Figure 2, Leaders: repeat heartbeats during idle periods to prevent election timeouts.
@@ -85,7 +68,7 @@ impl Raft {
         let header = AppendHeader {
             round,
             commit,
-            uncapped: self.uncapped_commit.enabled,
+            uncapped: self.uncapped_commit,
             proof,
         };
         let heartbeat_due = std::mem::take(&mut leading.heartbeat_pending);

@@ -11,7 +11,6 @@ use crate::time::Time;
 use crate::trace::{Cause, Kind, Pace, SnapshotUseless};
 use crate::types::{Index, Lane, LogId, NodeId, SnapshotMeta};
 use std::collections::VecDeque;
-use std::hash::{Hash, Hasher};
 
 /// The most entries that are trimmed at once. Freeing millions of them, and their files, would hold
 /// up the host for longer than an election timeout.
@@ -20,7 +19,7 @@ pub(crate) const TRIM_ENTRIES: u64 = 32_768;
 /// The most bytes that are trimmed at once, unless a single entry is larger.
 pub(crate) const TRIM_BYTES: u64 = 16 << 20;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Snapshots {
     /// The latest snapshot. The log starts at its end, or earlier if entries were retained.
     pub latest: Option<SnapshotMeta>,
@@ -58,30 +57,6 @@ struct SnapshotThreshold {
     index: Index,
     /// A value of `Snapshots::applied_bytes`.
     bytes: u64,
-}
-
-/// Hashes compactions and evictions only while they are in progress. Saved simulator runs contain
-/// hashes from before these fields existed, and those hashes must still match.
-impl Hash for Snapshots {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        let Snapshots {
-            latest,
-            applied_bytes,
-            due,
-            compaction,
-            evicted,
-            peer_needs_newer,
-            staged,
-            discarded,
-        } = self;
-        (latest, applied_bytes, due, staged, discarded).hash(state);
-        if let Some(compaction) = compaction {
-            compaction.hash(state);
-        }
-        if !evicted.is_empty() {
-            (evicted, peer_needs_newer).hash(state);
-        }
-    }
 }
 
 /// A snapshot received from a leader.

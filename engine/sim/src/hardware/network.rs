@@ -486,18 +486,7 @@ impl Network {
 
     /// Hashes all state that affects future events.
     pub fn hash(&self, group: usize, hasher: &mut impl Hasher) {
-        // Saved runs contain this hash, so it must not change. In them, each node's bit set of cuts
-        // was hashed as a `u16`. So hash the sets 16 bits at a time, and include the upper bits
-        // only if the cluster has node IDs that need them.
-        for shift in (0..=self.nodes).step_by(16) {
-            let part: Vec<u16> = self.cuts.iter().map(|set| (set >> shift) as u16).collect();
-            part.hash(hasher);
-        }
-        self.clogs.hash(hasher);
-        // Likewise, older saved runs predate overrides, so hash overrides only if there are any.
-        if !self.overrides.is_default() {
-            self.overrides.hash(hasher);
-        }
+        (&self.cuts, &self.clogs, &self.overrides).hash(hasher);
         self.groups[group].rng.hash(hasher);
         hasher.write_u64(self.last_id);
         for envelope in self.in_flight(group) {

@@ -475,7 +475,7 @@ impl NodeRef<'_> {
             + (size_of::<SimReplica>() + size_of::<Process>() + size_of::<Node>()) as u64
     }
 
-    /// Hashes all state that affects future events. Saved runs store it, so the order is fixed.
+    /// Hashes all state that affects future events.
     pub fn hash(&self, hasher: &mut impl Hasher) {
         hasher.write_u8(self.condition as u8);
         self.presence.hash(hasher);
@@ -505,9 +505,7 @@ impl NodeRef<'_> {
             .for_each(|envelope| (envelope.id, &envelope.content).hash(hasher));
         (&self.boot_rng, &self.sync_rng, &self.crash_rng).hash(hasher);
         (&self.apply_rng, &self.busy_rng).hash(hasher);
-        // These add nothing while unset, because the hashes of earlier releases lack them.
-        self.frozen_at.inspect(|at| at.hash(hasher));
-        self.sync_latency.inspect(|range| range.hash(hasher));
+        (self.frozen_at, self.sync_latency).hash(hasher);
     }
 }
 

@@ -162,10 +162,7 @@ impl<'a> GroupView<'a> {
             .iter()
             .for_each(|client| client.hash(&mut hasher));
         self.world.faults.hash(&mut hasher);
-        // Skip unchanged timing, so that the hashes in older run links stay valid.
-        if self.setup.timing != self.initial_setup.timing {
-            self.setup.timing.hash(&mut hasher);
-        }
+        self.setup.timing.hash(&mut hasher);
         hasher.write_u64(self.checks.committed());
         hasher.finish()
     }

@@ -321,8 +321,7 @@ impl NodeMut<'_> {
 }
 
 impl NodeRef<'_> {
-    /// Hashes the waiting clients. Saved runs contain this hash, so what is hashed, and in which
-    /// order, must not change.
+    /// Hashes the waiting clients.
     pub(super) fn hash_waiting(&self, hasher: &mut impl Hasher) {
         // The pending requests of simulated clients, as (request ID, attempt, state). Other callers
         // are not hashed.
