@@ -64,8 +64,6 @@ pub(crate) struct Adaptive {
     hung_at: Time,
     /// How long the latest completed write took.
     sync_latency: Span,
-    /// How long this process was paused during the oldest pending write.
-    write_paused: Span,
     /// On a candidate, when it repeats its unanswered requests.
     resend_at: Time,
     /// The running election timer is extended by this much when it expires.
@@ -176,9 +174,7 @@ impl Raft {
         if !self.adaptive.enabled {
             return;
         }
-        if self.durability.in_flight() > 0 {
-            self.adaptive.write_paused = Span(self.adaptive.write_paused.0.saturating_add(pause.0));
-        }
+        self.durability.on_resumed(pause);
         let quorum_contact = self.quorum_contact();
         if let State::Leader(leading) = &mut self.state {
             leading.silence_counts_from = self.now.min(quorum_contact + pause);
@@ -346,14 +342,13 @@ impl Raft {
         false
     }
 
-    /// A write that was issued at `issued_at` has completed. Forgets the batches that are on disk.
+    /// A write has completed after `latency`. Forgets the batches that are on disk.
     #[inline]
-    pub(crate) fn track_synced(&mut self, issued_at: Option<Time>) {
+    pub(crate) fn track_synced(&mut self, latency: Span) {
         if !self.adaptive.enabled {
             return;
         }
-        let paused = std::mem::take(&mut self.adaptive.write_paused);
-        self.adaptive.sync_latency = self.now.since(issued_at.unwrap_or(self.now) + paused);
+        self.adaptive.sync_latency = latency;
         self.restart_hung_timer();
         let unsynced = &mut self.adaptive.unsynced;
         let synced = unsynced.partition_point(|batch| batch.last <= self.durability.index);

@@ -4,7 +4,7 @@
 //! write is in flight, that write's completion must not count for the replacement entries. Each
 //! truncation therefore lowers `last_index` in all pending writes.
 
-use crate::time::Time;
+use crate::time::{Span, Time};
 use crate::types::{HardState, Index, SnapshotMeta, WriteSeq};
 use std::collections::VecDeque;
 
@@ -15,6 +15,8 @@ struct PendingWrite {
     /// The last index that is durable once this write completes.
     last_index: Index,
     issued_at: Time,
+    /// How long this process has been paused since.
+    paused: Span,
 }
 
 /// The state of the single ordered stream of writes.
@@ -67,6 +69,19 @@ impl Durability {
         self.pending.front().map(|write| write.issued_at)
     }
 
+    /// How long the oldest pending write has taken so far, without the pauses of this process.
+    pub fn oldest_write_latency(&self, now: Time) -> Span {
+        let oldest = self.pending.front();
+        oldest.map_or(Span(0), |write| now.since(write.issued_at + write.paused))
+    }
+
+    /// Records a pause of this process, which every pending write has waited through.
+    pub fn on_resumed(&mut self, pause: Span) {
+        for write in &mut self.pending {
+            write.paused = Span(write.paused.0.saturating_add(pause.0));
+        }
+    }
+
     /// Records that the in-memory log was truncated from `at` on. The deleted entries no longer
     /// count as durable, even if a pending write contains them.
     pub fn cut(&mut self, at: Index) {
@@ -111,6 +126,7 @@ impl Durability {
             hard_state,
             last_index: last,
             issued_at: now,
+            paused: Span(0),
         });
         self.issued_hard_state = hard_state;
         self.first_unwritten = last.next();

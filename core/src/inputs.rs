@@ -119,13 +119,13 @@ impl Raft {
         let previous_commit = self.commit_index;
         self.begin_replication_input(now, Cause::Disk(seq));
         let previous_durable = self.durability.index;
-        let issued_at = self.durability.oldest_write_issued_at();
+        let latency = self.durability.oldest_write_latency(self.now);
         if self.fenced.is_some() || !self.durability.persisted(seq) {
             return;
         }
         let durable = self.durability.index;
         self.trace(|_| Kind::Persisted { seq, durable });
-        self.track_synced(issued_at);
+        self.track_synced(latency);
         self.reply_if_installed(previous_durable);
         self.on_hard_state_durable();
         let is_leader = matches!(self.state, State::Leader(_));

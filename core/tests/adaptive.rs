@@ -435,21 +435,29 @@ fn own_pause_is_not_blamed_on_the_disk() {
 }
 
 #[test]
-fn own_pause_during_a_write_does_not_excuse_a_hung_disk_later() {
-    let mut disks = TimedDisks::new(led_by_s1(), [Span::millis(50), FAST, FAST]);
-    disks.cluster.propose(S1, Ticket(1), "x").unwrap();
-    disks.run_for(Span::millis(10));
-    let pause = Span::millis(5_000);
-    disks.cluster.now = disks.cluster.now + pause;
-    for id in [S1, S2, S3] {
-        disks.cluster.feed(id, [Input::Resumed(pause)]);
+fn own_pause_during_writes_does_not_excuse_a_hung_disk_later() {
+    for pending_writes in [1, 2] {
+        let mut disks = TimedDisks::new(led_by_s1(), [Span::millis(50), FAST, FAST]);
+        for ticket in 1..=pending_writes {
+            disks.cluster.propose(S1, Ticket(ticket), "x").unwrap();
+            disks.run_for(Span::millis(10));
+        }
+        assert_eq!(disks.cluster.node(S1).writes.len() as u64, pending_writes);
+        let pause = Span::millis(5_000);
+        disks.cluster.now = disks.cluster.now + pause;
+        for id in [S1, S2, S3] {
+            disks.cluster.feed(id, [Input::Resumed(pause)]);
+        }
+        disks.run_for(Span::millis(100));
+        disks.latency[0] = HUNG;
+        disks.cluster.partition(&[S1], &[S3]);
+        disks.cluster.propose(S1, Ticket(3), "y").unwrap();
+        let took = disks.run_until(Span::millis(2_800), |cluster| cluster.leaders() == [S2]);
+        assert!(
+            took >= Some(Span::millis(8 * 300)),
+            "{pending_writes}: {took:?}"
+        );
     }
-    disks.run_for(Span::millis(100));
-    disks.latency[0] = HUNG;
-    disks.cluster.partition(&[S1], &[S3]);
-    disks.cluster.propose(S1, Ticket(2), "y").unwrap();
-    let took = disks.run_until(Span::millis(2_800), |cluster| cluster.leaders() == [S2]);
-    assert!(took >= Some(Span::millis(8 * 300)), "{took:?}");
 }
 
 #[test]

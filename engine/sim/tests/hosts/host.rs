@@ -311,3 +311,36 @@ fn messages_from_other_clusters_are_ignored() {
     assert!(ignored > 300, "{ignored}");
     assert_eq!(world.main().counts().elections, 1, "{terms:?}");
 }
+
+/// Two writes in separate fsyncs span a pause. Neither may make the disk seem slow, which would
+/// raise the limit for a hung disk from 8 to 32 election timeouts.
+#[test]
+fn pause_is_not_disk_latency() {
+    let mut setup = Setup::playground(3, 1);
+    setup.clients = 3;
+    // A retry would add a later write, and only the latest write counts.
+    setup.client_timeouts.attempt = 20_000_000;
+    setup.client_timeouts.operation = 20_000_000;
+    setup.adaptive_timeouts = true;
+    setup.initial_sessions = true;
+    let (mut world, leader) = stable_cluster(&setup);
+    world.main_mut().set_sync_latency(leader, 200_000, 200_000);
+    for client in [1, 2] {
+        send_request(&mut world, client, leader, put("x", "1"));
+        world.run_to(world.now() + 80_000);
+    }
+    assert_eq!(node(&world, leader).disk.writing, 2);
+    (1..=3).for_each(|id| act(&mut world, Action::Freeze(id)));
+    world.run_to(world.now() + 10_000_000);
+    (1..=3).for_each(|id| act(&mut world, Action::Thaw(id)));
+    run_micros(&mut world, 300_000);
+    assert_eq!(node(&world, leader).disk.writing, 0);
+    // With a follower down, nothing can commit to prove that the others are faster.
+    act(&mut world, Action::Crash(leader % 3 + 1));
+    act(&mut world, Action::StallDisk(leader));
+    send_request(&mut world, 3, leader, put("y", "2"));
+    run_micros(&mut world, 7 * setup.timing.election_max.0);
+    assert_eq!(world.main().leaders().count(), 1);
+    run_micros(&mut world, 4 * setup.timing.election_max.0);
+    assert_eq!(world.main().leaders().count(), 0);
+}

@@ -1,7 +1,7 @@
 //! The bounds that apply with adaptive timeouts: how far an election timer may back off, and how
 //! long a leader may wait for its disk.
 //!
-//! Both are derived from a node's terms and log, independently of its own counters.
+//! Both are derived from a node's terms, log and simulated disk, independently of its own counters.
 
 use super::{Check, Checks};
 use raftwerk_core::trace::Role;
@@ -25,11 +25,9 @@ pub(super) struct AdaptiveState {
     is_in_transfer: bool,
     /// Since when its disk has had an append to store, and has completed no write.
     waiting_since: Time,
-    /// When the write that has just completed was issued.
+    /// When the write that has just completed would have begun, had the disk never stood idle.
     completed_write: Option<Time>,
-    /// How long the node was paused during its oldest pending write.
-    write_paused: Span,
-    /// How long the latest completed write took, without those pauses.
+    /// How long the simulated disk took for the latest completed write.
     sync_latency: Span,
     /// On a leader, its appends that are not on its own disk yet, oldest first.
     unsynced: VecDeque<Append>,
@@ -84,9 +82,9 @@ impl Checks {
         }
     }
 
-    pub(super) fn on_write_completed(&mut self, node: u64, issued_at: Time) {
+    pub(super) fn on_write_completed(&mut self, node: u64, busy_since: Time) {
         if let Some(state) = self.adaptive_states.get_mut(&NodeId(node)) {
-            state.completed_write = Some(issued_at);
+            state.completed_write = Some(busy_since);
         }
     }
 
@@ -98,8 +96,8 @@ impl Checks {
             return;
         }
         let state = self.adaptive_states.entry(view.id()).or_default();
-        if let Some(issued_at) = state.completed_write.take() {
-            state.sync_latency = now.since(issued_at + std::mem::take(&mut state.write_paused));
+        if let Some(busy_since) = state.completed_write.take() {
+            state.sync_latency = now.since(busy_since);
             state.waiting_since = now;
         } else if state.unsynced.is_empty() {
             state.waiting_since = now;
@@ -150,11 +148,7 @@ impl Checks {
     }
 
     pub(super) fn postpone_resignation(&mut self, node: NodeId, pause: Span) {
-        let pending = self.pending_writes.get(node.0 as usize - 1);
         let state = self.adaptive_states.entry(node).or_default();
-        if pending.is_some_and(|writes| !writes.is_empty()) {
-            state.write_paused = Span(state.write_paused.0 + pause.0);
-        }
         state.waiting_since = state.waiting_since + pause;
         for append in &mut state.unsynced {
             append.deadline = append.deadline + pause;

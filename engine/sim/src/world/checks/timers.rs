@@ -8,7 +8,7 @@
 use super::leader::RejectionContext;
 use super::{Check, Checks, quiet_period};
 use raftwerk_core::trace::Role;
-use raftwerk_core::{Body, Deadline, Entry, LogId, Message, NodeId, Raft, Time, WriteSeq};
+use raftwerk_core::{Body, Deadline, Entry, LogId, Message, NodeId, Raft, Span, Time, WriteSeq};
 use std::collections::VecDeque;
 
 /// An incoming message's kind, and the receiver's state before processing it.
@@ -77,8 +77,17 @@ fn are_contiguous(prev: LogId, entries: &[Entry]) -> bool {
     pairs.all(|(entry, index)| Some(entry.id.index) == index)
 }
 
-/// A node's pending writes, as (sequence number, local submission time).
-pub(super) type PendingWrites = VecDeque<(WriteSeq, Time)>;
+/// A write that the node has submitted to its disk, with times on the node's clock.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PendingWrite {
+    seq: WriteSeq,
+    submitted_at: Time,
+    /// How long the disk has since stood idle, because the node was frozen.
+    idle: Span,
+}
+
+/// A node's pending writes, oldest first.
+pub(super) type PendingWrites = VecDeque<PendingWrite>;
 
 impl Checks {
     /// A message is about to be processed.
@@ -206,21 +215,29 @@ impl Checks {
 
     /// Records a write submitted to the disk.
     pub(super) fn on_write(&mut self, node: u64, now: Time, seq: WriteSeq) {
-        self.pending_writes(node).push_back((seq, now));
+        self.pending_writes(node).push_back(PendingWrite {
+            seq,
+            submitted_at: now,
+            idle: Span(0),
+        });
+    }
+
+    /// The disk had finished its fsync, and then waited this long for its frozen node.
+    pub fn on_disk_idle(&mut self, node: u64, idle: Span) {
+        for write in self.pending_writes(node) {
+            write.idle = Span(write.idle.0 + idle.0);
+        }
     }
 
     /// A node learns that all its writes up to `seq` are durable.
     pub fn on_persisted(&mut self, node: u64, seq: WriteSeq) {
-        if let Some(&(oldest, issued_at)) = self.pending_writes(node).front()
-            && oldest <= seq
+        if let Some(&oldest) = self.pending_writes(node).front()
+            && oldest.seq <= seq
         {
-            self.on_write_completed(node, issued_at);
+            self.on_write_completed(node, oldest.submitted_at + oldest.idle);
         }
         let pending_writes = self.pending_writes(node);
-        while pending_writes
-            .front()
-            .is_some_and(|(other, _)| *other <= seq)
-        {
+        while pending_writes.front().is_some_and(|write| write.seq <= seq) {
             pending_writes.pop_front();
         }
     }
@@ -243,7 +260,7 @@ impl Checks {
         let oldest = self
             .pending_writes(view.id().0)
             .front()
-            .map(|(_, since)| *since);
+            .map(|write| write.submitted_at);
         let Some(since) = oldest.filter(|since| now.since(*since) >= limit) else {
             return;
         };

@@ -280,7 +280,12 @@ impl GroupMut<'_> {
         self.nodes[node_index].condition = Up;
         self.mirror_to_ranges(node, Action::Thaw);
         if let Some(frozen_at) = self.nodes[node_index].frozen_at.take() {
-            let pause = self.nodes[node_index].time(self.world.now).since(frozen_at);
+            let host = &self.nodes[node_index];
+            let now = host.time(self.world.now);
+            let pause = now.since(frozen_at);
+            let synced_at = host.time(host.sync_due().min(self.world.now));
+            self.checks
+                .on_disk_idle(node, now.since(synced_at.max(frozen_at)));
             self.checks.on_resumed(ReplicaId(node), pause);
             self.feed(node_index, NO_CAUSE, ReplicaInput::Resumed(pause));
         }
