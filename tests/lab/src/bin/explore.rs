@@ -33,7 +33,7 @@ struct Options {
     /// Search this scope; may be repeated [default: all]
     #[arg(long = "scope", value_name = "NAME")]
     names: Vec<String>,
-    /// Maximum number of worlds per scope. A world takes about 60 bytes, and each path to it another 40;
+    /// Maximum number of worlds per scope. A world takes about 70 bytes, and each path to it another 50;
     /// paths are not limited. Without this option, a scope with more than 10000000 worlds is a failure
     #[arg(long, value_name = "N")]
     states: Option<NonZeroUsize>,

@@ -5,7 +5,7 @@
 //!
 //! For each visited path, the search stores only its fingerprint, its predecessor's number and the last
 //! action. A layer's worlds are kept until the next layer is complete. So a violation comes with a shortest
-//! path, and each path costs about 40 bytes.
+//! path, and each path costs about 50 bytes.
 
 use super::action::Action;
 use super::cluster_checks;
