@@ -262,25 +262,24 @@ fn the_feed_reports_crashes_restarts_and_partitions() {
 
 #[test]
 fn released_links_keep_their_fingerprints() {
-    for (token, hash) in [
+    for (token, fingerprint) in [
         (
             "2AAABAAMIwJoMA3gJMjGo4koBajLQpUwGdwlraXdpAJQBAAGUAaDq4QGF1fDdAwAAbYm8jw",
-            0x7407_a4bc_3bbc_2a85,
+            0x09c3_592b,
         ),
         // Five nodes with background writes, and a crash and a write during a split.
         (
             "2CmZpdmUtbm9kZXMAAgAAAAQBAAAEAajDAQd2CXBpbgkxBvCTCRJwCW9yZGVycwkJb3JkZXJzLTIQgLUYB3YJcGluCTIRqPgZA3gJMgB-AQF-sKHAAa_C0pgMAABxixeY",
-            0x00c7_e560_c314_a12f,
+            0x2923_2dcd,
         ),
         (
             "2EXBhcnRpdGlvbmVkLXN0b3JlAQEABwGowwEHdwl6ZWJyYQ_Y8RYLYQljYXJ0cwlhCWcdiKAsBXcJY3VwK7jOQQxhCW9yZGVycwltCXM56PxWA2QJMWGogZQBD3AJY2FydHMJYwlnb29kc3CA86oBA3gJMgCNAgABjQKIu5oDx86BxAEAACvcv8o",
-            0xa27f_60ab_1880_6747,
+            0xef70_2b33,
         ),
     ] {
         let link = Link::from_token(token).unwrap();
         let driver = Driver::of_link(&link);
-        println!("PIN {hash:#x} {:#x}", driver.history.fingerprint());
-        assert_eq!(driver.history.hash(), hash);
+        assert_eq!(driver.history.fingerprint(), fingerprint);
         assert_eq!(link.warning(driver.history.fingerprint()), None);
         assert_eq!(
             driver.link().run.map(|run| run.without_fingerprints()),
