@@ -108,6 +108,7 @@ fn the_guided_path_accounts_for_every_lost_write() {
     run.wait(200);
     run.perform(&format!("isolate {old}"));
     run.perform(&format!("ask 1 at {old}: put x=2"));
+    run.wait(50);
     run.perform(&format!("ask 2 at {old}: put x=3"));
     run.wait(1_000);
     run.perform("heal");
