@@ -66,6 +66,12 @@ pub struct Browser {
     _driver: Driver,
 }
 
+/// Whether a command failed because the page is loading another, as the console does for a new user.
+/// ChromeDriver has no standard error code for this.
+fn is_navigating(error: &dyn std::error::Error) -> bool {
+    error.to_string().contains("aborted by navigation")
+}
+
 impl Browser {
     /// Starts a browser with a window of this size on an empty page.
     pub async fn open(viewport: Viewport) -> Result<Self> {
@@ -174,7 +180,7 @@ impl Browser {
         let found = until(css, async || {
             match self.client.find(Locator::Css(css)).await {
                 Ok(element) => Ok(Some(element)),
-                Err(error) if error.is_no_such_element() => Ok(None),
+                Err(error) if error.is_no_such_element() || is_navigating(&error) => Ok(None),
                 Err(error) => Err(error.into()),
             }
         })
@@ -189,7 +195,10 @@ impl Browser {
     /// Waits until a script returns a truthy value, and returns it.
     pub async fn wait_for(&self, script: &str) -> Result<Value> {
         until(script, async || {
-            let value = self.script(script).await?;
+            let value = match self.script(script).await {
+                Err(error) if is_navigating(error.root_cause()) => return Ok(None),
+                result => result?,
+            };
             let is_falsy = matches!(value, Value::Null | Value::Bool(false))
                 || value == json!(0)
                 || value == json!("");
