@@ -18,13 +18,13 @@ use raftwerk_api::dns::{DOMAIN, RECORD_BYTES, key_of};
 use raftwerk_disk::identity::generate_id;
 use raftwerk_peers::seeds;
 use raftwerk_server::options::units;
-use raftwerk_wire::client::Status;
+use raftwerk_wire::client::{Status, WriteResult};
 use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use serde::Deserialize;
 use serde_json::json;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::process::ExitCode;
@@ -203,6 +203,8 @@ struct Registration<'a> {
     seconds: u64,
     /// The newest lease.
     lease: RefCell<Option<Rc<LeaseKeeper>>>,
+    /// The revision of the newest record.
+    revision: Cell<u64>,
 }
 
 impl<'a> Registration<'a> {
@@ -241,6 +243,7 @@ impl<'a> Registration<'a> {
             value,
             seconds: flags.ttl,
             lease: RefCell::default(),
+            revision: Cell::default(),
         })
     }
 
@@ -253,10 +256,19 @@ impl<'a> Registration<'a> {
             "/v1/kv/{}?lease={lease}",
             percent_encode(self.key.as_bytes())
         );
-        endpoints
+        let (_, response) = endpoints
             .request(Method::PUT, &path, self.value.clone())
             .await?;
+        let written: WriteResult = parse_json(&response)?;
+        self.revision.set(written.revision);
         Ok(keeper)
+    }
+
+    /// Like [`Self::publish`], but not in a new, empty cluster. With `--initial-cluster`, that has
+    /// the old one's ID, and only its revision tells them apart.
+    async fn publish_again(&self, endpoints: &Endpoints) -> Result<Rc<LeaseKeeper>, Failure> {
+        check_has_data(endpoints, self.revision.get().min(MIN_RESTORED_REVISION)).await?;
+        self.publish(endpoints).await
     }
 
     /// Renews the lease, and publishes the record again whenever the lease is lost. Returns only if
@@ -281,7 +293,7 @@ impl<'a> Registration<'a> {
                     last_printed_kind = failure.kind;
                 }
                 sleep(RETRY_DELAY).await;
-                match self.publish(&endpoints).await {
+                match self.publish_again(&endpoints).await {
                     Ok(keeper) => break keeper,
                     Err(next) => failure = next,
                 }
@@ -329,6 +341,12 @@ async fn restored_cluster(endpoints: &Endpoints) -> Result<Endpoints, Failure> {
         .await?;
     let cluster = parse_json::<Status>(&response)?.cluster;
     let endpoints = endpoints.in_cluster(cluster.try_into().map_err(invalid_response)?);
+    check_has_data(&endpoints, MIN_RESTORED_REVISION).await?;
+    Ok(endpoints)
+}
+
+/// Fails if the cluster has no keys, and has not reached `min_revision`.
+async fn check_has_data(endpoints: &Endpoints, min_revision: u64) -> Result<(), Failure> {
     // `main` comes first, because a recovered cluster may have lost its ranges.
     for range in [Some(HeaderValue::from_static(MAIN)), None] {
         let scope = endpoints.in_range(range);
@@ -336,9 +354,9 @@ async fn restored_cluster(endpoints: &Endpoints) -> Result<Endpoints, Failure> {
             .request(Method::GET, "/v1/browse?limit=1", Bytes::new())
             .await?;
         let contents: Contents = parse_json(&response)?;
-        if contents.keys > 0 || contents.revision >= MIN_RESTORED_REVISION {
-            return Ok(endpoints);
+        if contents.keys > 0 || contents.revision >= min_revision {
+            return Ok(());
         }
     }
-    Err(Failure::new("empty", "it is still empty"))
+    Err(Failure::new("empty", "the new cluster is still empty"))
 }

@@ -37,12 +37,21 @@ fn record_returns_after_a_recovery() {
 
 #[test]
 fn record_waits_for_the_restore_of_a_new_cluster() {
+    replace_and_restore("--bootstrap");
+}
+
+#[test]
+fn record_waits_for_the_restore_of_a_new_cluster_with_the_same_id() {
+    replace_and_restore("--name a --initial-cluster a=http://@1");
+}
+
+fn replace_and_restore(flags: &str) {
     let cluster = Cluster::reserve_addresses(1);
-    let node = cluster.launch(1, &format!("{NODE} lost --bootstrap"));
+    let node = cluster.launch(1, &format!("{NODE} lost {flags}"));
     cluster.expect_change("backup empty.backup --endpoint @1", SUCCESS);
     let (service, key) = register(&cluster);
     drop(node);
-    let _node = cluster.launch(1, &format!("{NODE} new --bootstrap"));
+    let _node = cluster.launch(1, &format!("{NODE} new {flags}"));
     while !service.line().contains("still empty") {}
     cluster.expect_change(
         "restore empty.backup --json --endpoint @1",
