@@ -251,6 +251,14 @@ fn export_replaces_its_output_only_on_success() {
     run(&cluster, 0, "put a 1");
     let note = run(&cluster, 0, "export --output f");
     assert_eq!(contents() + &note, run(&cluster, 0, "export"));
+    run(&cluster, 0, "backup saved");
+    for line in [
+        "export --output saved",
+        "export --from saved --output saved",
+    ] {
+        assert!(run(&cluster, 1, line).contains("saved is a backup"));
+    }
+    run(&cluster, 0, "inspect --check saved");
     assert!(run(&cluster, 1, "import \x1b[2J").contains(r"cannot read \x1b[2J"));
 }
 

@@ -315,6 +315,15 @@ fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, BackupE
     })
 }
 
+/// Whether `path` is a regular file that begins like a backup or an etcd snapshot.
+pub fn is_backup(path: &Path) -> bool {
+    let has_magic =
+        |start: &[u8]| BackupError::check_magic(start).is_ok() || bolt::has_magic(start);
+    // Opening a pipe would block.
+    path.is_file()
+        && File::open(path).is_ok_and(|file| read_magic(&file).is_ok_and(|start| has_magic(&start)))
+}
+
 /// Verifies the whole file, so that a cluster does not reject it partway through a restore.
 fn check(name: String, mut file: File) -> Result<BackupFile, BackupError> {
     file.rewind()?;

@@ -9,6 +9,7 @@ mod write;
 use crate::base::encoding::shell_quote;
 use crate::base::hints;
 use crate::base::output::{self, CommandKind, Failure, Output, print_stderr, warn};
+use crate::client::backup_file::is_backup;
 use crate::client::endpoints::Endpoints;
 use crate::client::{ClientFlags, execute};
 use clap::Args;
@@ -128,6 +129,14 @@ pub fn export(flags: &ExportFlags) -> ExitCode {
             .as_deref()
             .filter(|path| *path != Path::new("-"))
         {
+            if is_backup(path) {
+                let detail = format!(
+                    "{} is a backup, so it was not replaced. To read it, use --from, and give \
+                     --output another name",
+                    display(path)
+                );
+                return Err(Failure::new("output", detail));
+            }
             if export.keys == 0 && save::would_change(path, &export.text) {
                 notes[0] = format!(
                     "found no keys to export{}, so {} was not replaced. Check the prefix and the \
