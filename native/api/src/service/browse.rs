@@ -143,7 +143,12 @@ pub async fn page(
         let node = Arc::clone(&group.node);
         Ok(move |store: &Store| {
             let page = match listing.measures {
-                true => scan::measure(store, &readable, node.history_limit(store)),
+                true => scan::measure(
+                    store,
+                    &readable,
+                    node.history_limit(store),
+                    node.history_seconds(),
+                ),
                 false => scan::page(store, &readable, &listing),
             };
             BrowsePage { restricted, ..page }

@@ -149,6 +149,12 @@ impl LocalNode {
         bytes.min(by_space).min(by_memory)
     }
 
+    /// How long this node would keep a superseded revision, as a leader.
+    pub fn history_seconds(&self) -> Option<u64> {
+        let time = self.retention.time?;
+        Some(Duration::from_micros(time.0).as_secs())
+    }
+
     /// Whether the node has reached its memory limit.
     pub fn is_memory_full(&self) -> bool {
         self.memory_full.load(Relaxed)

@@ -190,6 +190,38 @@ async fn export_is_printed_before_the_first_batch_without_a_terminal() {
 }
 
 #[test]
+fn delete_needs_a_flag_if_the_history_lasts_only_seconds() {
+    for (flag, status) in [("--history-seconds=59", 1), ("--history-seconds=60", 0)] {
+        let cluster = Cluster::start(1, &[flag]);
+        import_keys(&cluster, "p/", 1, "v");
+        let output = super::run(&cluster, &["del", "p/", "--prefix"]);
+        assert_eq!(code(&output), status, "{output:?}");
+        let message = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(message.contains("only 59 seconds"), status == 1);
+        assert_eq!(
+            output_of(&cluster, "del none/ --prefix"),
+            "deleted 0 keys\n"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn delete_needs_a_flag_if_short_lines_would_overfill_the_export() {
+    let cluster = started(1);
+    for (prefix, byte, status) in [("long/", "v", 0), ("short/", "\n", 1)] {
+        let value = byte.repeat(1_000_000) + "end";
+        for n in 0..7 {
+            let key = format!("{prefix}{n}");
+            cluster.put_with_retry(1, &key, &value).await;
+        }
+        let output = super::run(&cluster, &["del", prefix, "--prefix"]);
+        assert_eq!(code(&output), status, "{output:?}");
+        let message = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(message.contains("one export holds only"), status == 1);
+    }
+}
+
+#[test]
 fn delete_that_the_history_cannot_keep_needs_a_flag() {
     let cluster = Cluster::start(1, &["--history-bytes", "1MiB"]);
     import_keys(&cluster, "p/", 20, &"v".repeat(100_000));

@@ -104,21 +104,26 @@ pub fn json_bound(entries: &[Entry]) -> usize {
 pub struct PrefixSize {
     /// Bytes of the keys and values. Only the first 500,000 keys of each range count.
     pub bytes: u64,
+    /// How many of those bytes grow most in an export: line breaks in values, and backslashes and
+    /// all but printable ASCII in keys. Only the first 32 MiB of each range count.
+    pub escaped_bytes: u64,
     /// The lowest current limit on the history, among the ranges that have such keys. Absent if
     /// there are no keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_limit: Option<u64>,
+    /// How long the history keeps a deleted value. Absent if there is no time limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_seconds: Option<u64>,
 }
 
 impl PrefixSize {
     fn and(self, other: PrefixSize) -> PrefixSize {
+        let lowest = |a: Option<u64>, b| a.into_iter().chain(b).min();
         PrefixSize {
             bytes: self.bytes + other.bytes,
-            history_limit: self
-                .history_limit
-                .into_iter()
-                .chain(other.history_limit)
-                .min(),
+            escaped_bytes: self.escaped_bytes + other.escaped_bytes,
+            history_limit: lowest(self.history_limit, other.history_limit),
+            history_seconds: lowest(self.history_seconds, other.history_seconds),
         }
     }
 }

@@ -215,7 +215,12 @@ pub fn page(store: &Store, readable: &[Keys], listing: &Listing) -> BrowsePage {
 }
 
 /// Like [`page`], but only counts and measures the keys.
-pub fn measure(store: &Store, readable: &[Keys], history_limit: u64) -> BrowsePage {
+pub fn measure(
+    store: &Store,
+    readable: &[Keys],
+    history_limit: u64,
+    history_seconds: Option<u64>,
+) -> BrowsePage {
     let batches = readable.iter().flat_map(|part| {
         let mut last: Option<Payload> = None;
         std::iter::from_fn(move || {
@@ -228,14 +233,22 @@ pub fn measure(store: &Store, readable: &[Keys], history_limit: u64) -> BrowsePa
             Some(items)
         })
     });
-    let items = batches.flatten().take(MEASURED_KEYS);
     let keys = count(store, readable, &Keys::all());
-    let size = PrefixSize {
-        bytes: items
-            .map(|item| (item.key.len() + item.value.len()) as u64)
-            .sum(),
+    let mut size = PrefixSize {
+        bytes: 0,
+        escaped_bytes: 0,
         history_limit: (keys > 0).then_some(history_limit),
+        history_seconds,
     };
+    for item in batches.flatten().take(MEASURED_KEYS) {
+        if size.bytes < SEARCH_BYTES as u64 {
+            let is_escaped = |byte: &&u8| !matches!(**byte, b' '..=b'~') || **byte == b'\\';
+            let in_key = item.key.iter().filter(is_escaped);
+            let in_value = item.value.iter().filter(|byte| **byte == b'\n');
+            size.escaped_bytes += in_key.chain(in_value).count() as u64;
+        }
+        size.bytes += (item.key.len() + item.value.len()) as u64;
+    }
     BrowsePage {
         keys,
         revision: store.revision(),

@@ -23,11 +23,17 @@ const HISTORY_BYTES_PER_KEY: u64 = 200;
 /// A delete may fill half of the history. The rest is for other clients' writes until the export.
 const HISTORY_MARGIN: u64 = 2;
 
-/// The indentation and punctuation of one key in an export.
-const FILE_BYTES_PER_KEY: u64 = 24;
+/// A user needs this long to notice the mistake and run the export.
+const MIN_HISTORY_SECONDS: u64 = 60;
 
-/// Allows for base64, JSON escapes, and the quotes around each line of a text.
+/// The indentation and punctuation of one key in an export.
+const FILE_BYTES_PER_KEY: u64 = 40;
+
+/// Allows for base64 and JSON escapes.
 const FILE_EXPANSION: u64 = 2;
+
+/// What an export adds for a line break in a value. A binary byte in a key needs less.
+const FILE_BYTES_PER_ESCAPE: u64 = 8;
 
 /// The response of `GET /v1/browse?show=size`.
 #[derive(Deserialize)]
@@ -36,10 +42,12 @@ struct Measured {
     size: Option<Size>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 struct Size {
     bytes: u64,
+    escaped_bytes: u64,
     history_limit: Option<u64>,
+    history_seconds: Option<u64>,
 }
 
 /// Fails unless an export could bring back the keys with this prefix after their deletion.
@@ -71,11 +79,15 @@ fn rejection(prefix: &[u8], Measured { keys, size }: &Measured) -> Option<String
     };
     let history_limit = size.history_limit?;
     let history_bytes = size.bytes + keys * HISTORY_BYTES_PER_KEY;
-    let file_bytes = size.bytes * FILE_EXPANSION + keys * FILE_BYTES_PER_KEY;
+    let file_bytes = size.bytes * FILE_EXPANSION
+        + size.escaped_bytes * FILE_BYTES_PER_ESCAPE
+        + keys * FILE_BYTES_PER_KEY;
     let fits_in_file = *keys <= MAX_KEYS as u64 && file_bytes <= MAX_FILE_BYTES as u64;
     let obstacle = if history_bytes * HISTORY_MARGIN > history_limit {
         let limit = format_size(history_limit);
         format!("the history keeps only {limit} of recent changes")
+    } else if let Some(seconds @ ..MIN_HISTORY_SECONDS) = size.history_seconds {
+        format!("the history lasts only {}", pluralize(seconds, "second"))
     } else if !fits_in_file {
         let limit = format_size(MAX_FILE_BYTES as u64);
         format!("one export holds only {limit} of JSON, and {MAX_KEYS} keys")
@@ -108,11 +120,12 @@ mod tests {
             let size = Some(Size {
                 bytes,
                 history_limit,
+                ..Size::default()
             });
             rejection(prefix, &Measured { keys, size })
         };
         assert_eq!(reason(b"p", 0, 0, None), None);
-        assert_eq!(reason(b"p", 500_000, 25 * MIB, Some(512 * MIB)), None);
+        assert_eq!(reason(b"p", 500_000, 20 * MIB, Some(512 * MIB)), None);
         for (prefix, keys, bytes, limit, obstacle, remedy) in [
             (&b"p"[..], 10, MIB, MIB, "history", "--save-old"),
             (b"p", 9_000, 90_000, MIB, "history", "--save-old"),
