@@ -99,6 +99,24 @@ async fn administration_and_failed_logins_are_logged_by_default() {
     expect_lines(&cluster, 1, &expected).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_that_merges_keys_is_logged_by_default() {
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader().await;
+    cluster.put_with_retry(1, "a", SECRET).await;
+    let file = cluster.directory().join("a.backup");
+    let file = file.display();
+    cluster.run(1, &format!("backup {file}")).unwrap();
+    let restore = format!("restore {file} --below copy/");
+    cluster.run(1, &restore).unwrap();
+    let expected = [
+        "anonymous: download a backup: ok",
+        r#"anonymous: download a backup in range "main": ok"#,
+        "anonymous: begin a restore that merges keys: ok",
+    ];
+    expect_lines(&cluster, 1, &expected).await;
+}
+
 /// The contacted node has no replica of the range, so other nodes execute every write.
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_are_logged_only_by_the_contacted_node() {

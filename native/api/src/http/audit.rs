@@ -98,6 +98,7 @@ fn actions(log: &AuditLog, method: &Method, uri: &Uri) -> Option<Vec<Action>> {
         ("POST", "/v1/compact") => Action::compact(query()?.number("revision").ok()?),
         ("POST", "/v1/restore") => match query()?.text("do").ok()?? {
             step @ ("begin" | "finish" | "abort") => Action::new(format!("{step} a restore")),
+            "merge" => Action::new("begin a restore that merges keys"),
             "recover" => Action::new("begin a recovery"),
             _ => return None,
         },

@@ -315,7 +315,7 @@ const BACKUP: &[Parameter] = &[
 
 #[rustfmt::skip]
 const RESTORE: &[Parameter] = &[
-    ("do", "query", OneOf(&["begin", "add", "finish", "abort", "find", "recover"]), "Required"),
+    ("do", "query", OneOf(&["begin", "add", "finish", "abort", "find", "recover", "merge"]), "Required"),
     ("id", "query", Positive, "Random ID shared by all steps of one restore"),
     ("keys", "query", Number, "For `finish`, the total number of keys in all chunks"),
     ("revision", "query", Positive, "For `finish`, the minimum revision of the restored store"),

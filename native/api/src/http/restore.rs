@@ -48,6 +48,10 @@ pub async fn restore(
         groups.request(&call, &ranges::Recover(&placement)).await?;
         return Ok(no_content(groups.node.id));
     }
+    // A merge consists of ordinary transactions, so the client announces it for the audit log.
+    if query.text("do")? == Some("merge") {
+        return Ok(no_content(groups.node.id));
+    }
     // `find` reports the ID of an interrupted restore, so that the client can resume it.
     if query.text("do")? == Some("find") {
         let mut response = no_content(groups.node.id);
@@ -219,7 +223,8 @@ fn parse_step(query: &QueryParams, body: &[u8]) -> Result<(ImportStep, Preamble)
         }
         Some("abort") => Ok((ImportStep::Abort, Preamble::default())),
         _ => {
-            let message = "do must be begin, add, finish, abort, find or recover. Nothing was done";
+            let message =
+                "do must be begin, add, finish, abort, find, recover or merge. Nothing was done";
             Err(ApiError::new(ErrorKind::BadParameter, message))
         }
     }

@@ -99,6 +99,11 @@ pub async fn merge(
         );
         return Err(Failure::new("exists", message));
     }
+    // This request only adds a line to the audit log, so its failure must not stop a restore.
+    let (endpoints, _) = &stores[0];
+    let _ = endpoints
+        .request(Method::POST, "/v1/restore?do=merge", Bytes::new())
+        .await;
     let actions = plans.iter().flat_map(|plan| &plan.actions);
     let to_write = actions.filter(|action| **action != KeyAction::Skip).count();
     let mut writer = Writer {
