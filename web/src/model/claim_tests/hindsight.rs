@@ -31,7 +31,10 @@ pub(super) fn assert_nothing_is_refuted(run: &Run, feed: &[Statement]) {
             Claim::FutileElection { node, election } if election.is_pre_vote => later
                 .filter(|event| event.node.0 == *node)
                 .find(is_campaign)
-                .is_some_and(|next| next.term.0 == election.term),
+                .is_some_and(|next| {
+                    matches!(next.kind, Kind::StartedElection { .. })
+                        && next.term.0 == election.term
+                }),
             Claim::FutileElection { node, election } => later
                 .filter(|event| event.node.0 == *node)
                 .take_while(|event| !is_campaign(event))
