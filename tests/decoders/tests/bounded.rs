@@ -141,7 +141,7 @@ fn mutations_do_no_harm() {
     let seed = env_number("RAFTWERK_FUZZ_SEED", 1);
     for (target_index, target) in TARGETS.iter().enumerate() {
         let mut samples = stored_samples(target);
-        samples.retain(|(name, bytes)| !is_obsolete(target, name, bytes));
+        samples.retain(|(name, _)| !is_obsolete(target, name));
         let samples: Vec<Vec<u8>> = samples.into_iter().map(|(_, bytes)| bytes).collect();
         assert!(!samples.is_empty(), "{}: no samples", target.name);
         let mut rng = Random::new((seed << 8) | target_index as u64);
