@@ -258,7 +258,7 @@ fn export_replaces_its_output_only_on_success() {
     ] {
         assert!(run(&cluster, 1, line).contains("saved is a backup"));
     }
-    run(&cluster, 0, "inspect --check saved");
+    assert_eq!(contents() + &note, run(&cluster, 0, "export --from saved"));
     assert!(run(&cluster, 1, "import \x1b[2J").contains(r"cannot read \x1b[2J"));
 }
 
