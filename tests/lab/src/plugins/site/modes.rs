@@ -96,6 +96,10 @@ impl Site {
 
     /// The new learner stores the entry that adds it, but the other voters never get it.
     fn interrupt_addition(&mut self) -> Result<(), CheckError> {
+        // Hosts run in order, so only the last one can append an entry that no follower has yet.
+        let last = NodeId(INITIAL_MEMBERS as u64).main_replica();
+        self.request_admin(AdminRequest::Transfer(Some(last)));
+        self.run_for(Span::millis(1_000))?;
         self.start(JOINER);
         self.run_until(Span::millis(2_000), |site| {
             site.leader().is_some_and(lists_joiner)
@@ -136,13 +140,17 @@ impl Site {
 
     /// Goes straight to the leader's replica, whose checks are the last before the log.
     pub(super) fn request_change(&mut self, change: MemberChange) {
+        self.request_admin(AdminRequest::Change(change));
+    }
+
+    fn request_admin(&mut self, request: AdminRequest) {
         let now = self.now;
         if let Some(leader) = self
             .leader()
             .map(|leader| leader.id)
             .and_then(|id| self.process(id))
         {
-            let call = Call::direct(MAIN, ReplicaRequest::Admin(AdminRequest::Change(change)));
+            let call = Call::direct(MAIN, ReplicaRequest::Admin(request));
             leader.node.handle(now, Input::Call(call, Caller::Nobody));
         }
     }
