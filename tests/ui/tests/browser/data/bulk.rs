@@ -430,6 +430,7 @@ async fn busy_folder_is_deleted_and_brought_back_after_a_reload() -> Result<()> 
     cli(&url, &["put", "a/busy", "2"])?;
     press(&browser, "apply").await?;
     press(&browser, "force").await?;
+    wait_for_texts(&browser, "#bulk-changes pre", &["2"]).await?;
     let file = download(&mut browser, "save", &node.dir().join("a.old.json")).await?;
     cli(&url, &["put", "a/busy", "3"])?;
     cli(&url, &["put", "a/late", "x"])?;

@@ -58,13 +58,14 @@ pub fn Changes(props: &ChangesProps) -> Html {
     };
     let total = filter.map_or(plan.changes.len(), |kind| plan.count(kind));
     let end = total.min(start + PAGE_SIZE);
+    let is_alone = plan.changes.len() == 1;
     let rows = plan
         .changes
         .iter()
         .filter(|change| filter.is_none_or(|kind| change.kind() == kind))
         .skip(start)
         .take(PAGE_SIZE)
-        .map(|change| html! { <ChangeRow change={change.clone()} /> });
+        .map(|change| html! { <ChangeRow change={change.clone()} {is_alone} /> });
     let part = t!(
         "data.from_to",
         from = format_count(start + 1),
@@ -102,16 +103,22 @@ fn revealed(value: &[u8]) -> Vec<u8> {
 #[derive(PartialEq, Properties)]
 struct ChangeRowProps {
     change: Change,
+    /// Whether this is the plan's only change.
+    is_alone: bool,
 }
 
 #[function_component]
-fn ChangeRow(ChangeRowProps { change }: &ChangeRowProps) -> Html {
+fn ChangeRow(ChangeRowProps { change, is_alone }: &ChangeRowProps) -> Html {
     let old = change.before.as_ref().map(|stored| &*stored.value);
     let new = change.after.as_deref();
     let both = old.zip(new);
     let shown = new.or(old).unwrap_or_default();
-    let is_open =
-        use_state(|| both.is_some_and(|(old, new)| old.len() + new.len() <= MAX_OPEN_DIFF_BYTES));
+    let is_open = use_state(|| match (old, new) {
+        (Some(old), Some(new)) => old.len() + new.len() <= MAX_OPEN_DIFF_BYTES,
+        // The key may have changed since the user last saw it, and a summary would hide that.
+        (Some(old), None) => *is_alone && old.len() <= MAX_OPEN_DIFF_BYTES,
+        (None, _) => false,
+    });
     let shows_all = use_state(|| false);
     let toggle = |state: &UseStateHandle<bool>| {
         let state = state.clone();
