@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use procfs_core::FromRead;
-use procfs_core::process::{Io, Stat};
+use procfs_core::process::Io;
 
 use raftwerk_launcher::{Cluster, Process};
 
@@ -59,18 +59,6 @@ impl Node {
         let sent = Command::new("kill").args(["-s", name, &process]).status()?;
         ensure!(sent.success(), "cannot send {name} to node {}", self.id);
         Ok(())
-    }
-
-    /// Whether the snapshot thread is running, or waiting for a core.
-    fn is_snapshot_thread_busy(&self) -> Result<bool> {
-        for thread in fs::read_dir(format!("/proc/{}/task", self.pid))? {
-            // The thread may have exited since it was listed.
-            let stat = Stat::from_file(thread?.path().join("stat"));
-            if stat.is_ok_and(|stat| stat.comm == "snapshots" && stat.state == 'R') {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 }
 
@@ -155,11 +143,10 @@ impl Nodes {
         Ok(written > previous / 5 * 4)
     }
 
-    /// Whether the first node is writing a snapshot. Releases up to 0.5.0 hash the store before they
-    /// create the file.
+    /// Whether the first node is writing a snapshot.
     pub fn is_writing_snapshot(&self) -> Result<bool> {
         let (_, written) = self.snapshot_bytes()?;
-        Ok(written > 0 || self.all[0].is_snapshot_thread_busy()?)
+        Ok(written > 0)
     }
 
     /// The sizes of the first node's finished snapshot, and of the one that it is writing.
