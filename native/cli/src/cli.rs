@@ -50,7 +50,7 @@ Exit status:
 
 Requests that had no effect, for example during an election, are retried until --timeout.";
 
-/// Includes the feature level, because upgrade errors refer to it.
+/// Includes the feature level, because the error about data from a newer version refers to it.
 fn version() -> &'static str {
     static TEXT: LazyLock<String> = LazyLock::new(|| format!("{VERSION} (feature level {LEVEL})"));
     &TEXT

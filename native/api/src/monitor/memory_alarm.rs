@@ -195,8 +195,8 @@ async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result
     let excess = history_bytes.saturating_sub(usage.history_limit(history_bytes));
     let max_changes = 8 * COMPACTION_STEP;
     let revision = store.compaction_step(oldest..store.revision(), excess, max_changes);
-    // While a store must still match members of older versions, it trims its own history to fixed
-    // limits, and needs no compaction command.
+    // A store below request format 6 trims its own history to fixed limits, and needs no
+    // compaction command.
     if revision > oldest && !store.compacts_itself() {
         // This copy of the store would keep the compacted history in memory.
         drop(store);

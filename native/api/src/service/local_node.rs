@@ -236,8 +236,7 @@ impl LocalNode {
         self.pool.channel(node, connect_timeout, is_known)
     }
 
-    /// Fills in each member's URL, feature level (which identifies its version) and connection
-    /// state.
+    /// Fills in each member's URL, feature level and connection state.
     pub fn add_peer_status(&self, members: &mut [MemberStatus]) {
         for member in members {
             member.url = self.published_url(member.id).unwrap_or_default();

@@ -22,9 +22,9 @@ const SPY: &str = "window.spy = {asked: 0, batches: 0, drawn: 0, lost: false, so
         spy.drawn = Math.max(spy.drawn, document.querySelectorAll('[data-kind^=Append][data-flight]').length); \
     }).observe(document, {subtree: true, childList: true, characterData: true});";
 
-/// Simulates an older server, which ignores requests for batches. Each message is delivered to the
+/// Drops the page's requests for batches, so it keeps getting single reports. Each is delivered to the
 /// page `late` milliseconds after it arrives.
-const SIMULATE_OLDER_SERVER: &str = "window.late = 0; WebSocket.prototype.send = () => {}; \
+const DELAY_SINGLE_REPORTS: &str = "window.late = 0; WebSocket.prototype.send = () => {}; \
     WebSocket.prototype.addEventListener = function (type, read, options) { \
         const listener = type !== 'message' ? read \
             : event => late ? setTimeout(() => read(event), late) : read(event); \
@@ -127,7 +127,7 @@ async fn blocked_page_catches_up_and_misses_no_fault() -> Result<()> {
 async fn stale_view_shows_its_age() -> Result<()> {
     let (mut play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
-    let browser = open(&url, SIMULATE_OLDER_SERVER).await?;
+    let browser = open(&url, DELAY_SINGLE_REPORTS).await?;
     let shows_age = "return /Last update [0-9.]+ s ago/.test(document.getElementById('live-moment').textContent) \
         && [...document.querySelectorAll('.nodes .node')].every(node => node.textContent.includes('s ago'))";
     wait_until_current(&browser, &url).await?;

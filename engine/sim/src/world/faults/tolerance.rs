@@ -38,7 +38,7 @@
 //!
 //! **Membership requests and faults are checked against each other.** A request is sent only if the
 //! new membership keeps a quorum despite the existing losses and corruption
-//! (`GroupMut::send_admin_request`). A fault is injected only if all memberships above keep a quorum
+//! (`GroupMut::membership_action`). A fault is injected only if all memberships above keep a quorum
 //! despite it. Spare nodes that have not started count as lost. The simulated operator who replaces
 //! wiped nodes only removes lost nodes and adds new ones, so those requests always pass.
 //!

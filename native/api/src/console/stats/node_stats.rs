@@ -38,7 +38,7 @@ pub struct NodeStats {
     pub sent: u64,
     pub samples: Vec<Sample>,
     pub node: NodeMetrics,
-    /// Its term, if it leads `main`. Releases up to 0.4.0 omit this and the next two fields.
+    /// Its term, if it leads `main`.
     pub leader_term: Option<u64>,
     /// The leader of `main`, according to this node.
     pub leader: Option<u64>,

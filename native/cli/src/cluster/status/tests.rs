@@ -138,7 +138,7 @@ async fn warns_when_full_disks_threaten_quorum() {
 }
 
 /// A problem of a single follower must be reported, because it reduces the cluster's fault
-/// tolerance. Earlier releases send no list of problems, so it is derived from the status fields.
+/// tolerance. These reports list no problems, so they are derived from the status fields.
 #[tokio::test]
 async fn every_node_counts_toward_fault_tolerance() {
     let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));

@@ -26,8 +26,7 @@ pub async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
     Ok(output)
 }
 
-/// Fetches the cluster's metrics. They are optional, so a failure or an older node yields empty
-/// ones.
+/// Fetches the cluster's metrics. They are optional, so a failure yields empty ones.
 pub async fn fetch_metrics(endpoints: &Endpoints) -> ClusterMetrics {
     let response = endpoints.request(Method::GET, "/v1/figures?seconds=0", Bytes::new());
     let metrics = response
