@@ -424,7 +424,7 @@ async fn undo_of_a_forced_delete_restores_only_what_it_deleted() {
 #[tokio::test]
 async fn import_that_needs_a_compaction_warns_and_succeeds() {
     let fixture = Fixture::with_quota();
-    fixture.run(&["del a/00 --prefix"]);
+    fixture.run(&["del a/00 --prefix --yes"]);
     let import = fixture.import(240, 3_000, "b/").await;
     assert!(plan(&fixture, &import).await.unwrap().rejection().is_some());
     let import = fixture.import(180, 3_000, "b/").await;

@@ -50,6 +50,9 @@ fn member_that_moves_logs_under_its_id() {
         let line = format!("node --listen https://@{n} --tls-dir ca {flags}");
         let node = cluster.launch(n, &line);
         cluster.expect_cli(&format!("put a 1 {CA} --endpoint https://@{n}"), SUCCESS);
+        // A node can forward writes before its own log shows that it is a member.
+        let read = format!("get a --read follower {CA} --endpoint https://@{n}");
+        cluster.expect_cli(&read, SUCCESS);
         node
     };
     let _first = start(1, "--data n1 --bootstrap");
