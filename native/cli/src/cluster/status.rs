@@ -313,7 +313,7 @@ fn non_member_reason(freshest: &Status, report: &Status) -> Option<String> {
     if report.removed {
         // Only the node knows whether it will rejoin by itself.
         return Some(match &report.exclusion {
-            Some(advice) => advice.replacen("this node", &format!("node {node}"), 1),
+            Some(advice) => format!("node {node} was removed, and reports: {advice}"),
             None => format!("node {node} was removed from the cluster; stop it"),
         });
     }

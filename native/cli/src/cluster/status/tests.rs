@@ -226,7 +226,10 @@ fn rejoining_node_is_not_told_to_stop() {
         ..report(3, TERM, NO_LEADER)
     };
     let reason = non_member_reason(&report(1, TERM, LED_BY_1), &rejoining);
-    assert_eq!(reason.as_deref(), Some("node 3 will rejoin"));
+    assert_eq!(
+        reason.as_deref(),
+        Some("node 3 was removed, and reports: this node will rejoin")
+    );
 }
 
 /// After `raftwerk recover`, a node keeps its ID and address but belongs to a new cluster.
