@@ -18,8 +18,8 @@
 //!
 //! **Version skew.** [`CommandResult::Malformed`] means that this build cannot read an entry. A newer
 //! build would execute it, so a replica that gets this result must halt
-//! ([`Request::is_newer`]), and a new version of requests may be proposed only when every member
-//! understands it.
+//! ([`Request::is_newer`]), and a new version of requests may be proposed only once the previous
+//! release understands it.
 //!
 //! ```
 //! use raftwerk_kv::{Command, CommandResult, Request, Store};

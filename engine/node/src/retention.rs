@@ -111,7 +111,7 @@ impl Compactor {
         mut retention: Retention,
         store: &Store,
     ) -> Option<(u64, CompactionCause)> {
-        // While older members may exist, the store enforces its own fixed limits.
+        // Until its format is raised, an old store enforces its own fixed limits.
         if store.compacts_itself() {
             return None;
         }

@@ -175,8 +175,7 @@ pub struct SessionOpened {
     pub session: u64,
 }
 
-/// A membership change with its `force` flag. Older nodes reject a body that contains `force`, so
-/// it is omitted when false.
+/// A membership change with its `force` flag.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeRequest {
     /// The change.

@@ -34,7 +34,6 @@ use std::fmt;
 pub const PROTOCOL: u8 = 4;
 
 /// The maximum frame size. An AppendEntries holds one large command, or 256 KiB of smaller ones.
-/// Versions up to feature level 5 accept only 3 MiB, which fits every command that they can read.
 pub const MAX_FRAME_BYTES: usize = MAX_COMMAND_BYTES + (1 << 20);
 
 /// The maximum number of entries per append: twice what 256 KiB of minimal entries needs.

@@ -118,7 +118,7 @@ pub struct NodeMetrics {
     pub url: String,
     /// Raftwerk version, or empty if the node did not respond.
     pub version: String,
-    /// Whether the node's version is too old to report statistics.
+    /// Always false.
     pub older: bool,
     /// Size of the data directory.
     pub disk_used: u64,

@@ -71,9 +71,7 @@ impl KnownSettings {
         if !may_be_enabled || *read.caller == Caller::Supervisor {
             return None;
         }
-        // A quorum read must work without a leader, so `main` is read by quorum too. This node
-        // always does that itself, because an older node that forwards a quorum read does not read
-        // `main`.
+        // A quorum read must work without a leader, so `main` is read by quorum too.
         if path == ReadPath::Quorum {
             return Some(ReadPath::Quorum);
         }

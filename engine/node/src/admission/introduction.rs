@@ -98,11 +98,6 @@ impl Introduction {
 
     /// Whether the sender's clients may mistake the cluster that has sent `response` for their own.
     pub(super) fn contests(&self, response: &Introduction) -> bool {
-        // Release 0.7.0 also probes the addresses that its members have released.
-        let mut moved = self.former.iter().filter(|member| member.has_moved);
-        if self.is_probe && moved.any(|member| is_same_address(&member.url, &response.url)) {
-            return false;
-        }
         let predecessor = self.predecessor.as_ref().filter(|_| self.is_probe);
         self.knew_member
             || predecessor

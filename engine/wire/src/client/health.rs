@@ -198,8 +198,8 @@ impl fmt::Display for HealthProblem {
 }
 
 impl Status {
-    /// All of the node's problems, most severe first. An older node does not send the `problems`
-    /// list, so problems are also derived from status fields such as `disk_full`.
+    /// All of the node's problems, most severe first. Some are derived from status fields, such as
+    /// `disk_full`.
     #[must_use]
     pub fn all_problems(&self) -> Vec<HealthProblem> {
         let local = self

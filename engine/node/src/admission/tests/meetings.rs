@@ -227,14 +227,6 @@ fn old_member_yields_to_its_successor_unless_it_has_met_it_with_a_leader() {
 }
 
 #[test]
-fn probe_of_a_released_address_is_ignored() {
-    let mut case = Case::accidental();
-    case.meeting.theirs.is_probe = true;
-    case.meeting.theirs.former = started(&started(&Locations::default(), 1, 1), 1, 9).former;
-    assert!(!case.stops_after(0) && case.reported(0).is_none());
-}
-
-#[test]
 fn overruled_cluster_that_runs_outlasts_later_verdicts() {
     let overrule = |case: &mut Case, cluster: String| {
         let mut verdicts = case.admission.verdicts().clone();
