@@ -43,11 +43,8 @@ pub fn run(
         }
         print_stderr(&notice);
         // Without a split key, the server splits a range at its midpoint, which moves as clients
-        // write. Request the key that was just printed, so that the split matches the notice. The
-        // key is empty if the cluster is too old to report it.
-        if let (RangeChange::Split { at, .. }, Some(plan)) = (&mut change, plan)
-            && !plan.from.is_empty()
-        {
+        // write. Request the key that was just printed, so that the split matches the notice.
+        if let (RangeChange::Split { at, .. }, Some(plan)) = (&mut change, plan) {
             *at = Some(plan.from);
         }
         let view = request_and_wait(endpoints, &before, &change).await?;
