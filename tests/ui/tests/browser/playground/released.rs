@@ -34,7 +34,10 @@ async fn old_links_open_in_changed_lessons() -> Result<()> {
     finish_lesson(&browser).await?;
     browser.goto(&format!("{}{FIGURE_8}", server.url())).await?;
     browser.wait_for_text("#lesson .said", "survived").await?;
-    browser.wait_for_text(chosen, "No").await?;
+    // The link's answer belongs to the other ending, so it is not graded against this one.
+    browser
+        .wait_for(&format!("return !document.querySelector({chosen:?})"))
+        .await?;
     let link = format!("{}{TWO_LEADERS}", server.url());
     browser.goto(&link).await?;
     browser.wait_for_text("#lesson .said", "split vote").await?;
