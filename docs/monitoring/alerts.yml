@@ -1,6 +1,6 @@
 # Prometheus alert rules. Add this file to `rule_files`, and scrape every node in a job whose name
 # contains "raftwerk". Runbook links are relative to the repository, or to /usr/share/doc/raftwerk.
-# To make them clickable, prefix them with the URL of your copy.
+# The deployment guide (docs/operate/deploy.md) turns them into URLs.
 groups:
   - name: raftwerk
     rules:

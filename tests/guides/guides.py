@@ -132,11 +132,11 @@ GUIDES = [
             RAFTWERK_USER=shop:$(cat shop.password) raftwerk get hello || true
             env -u RAFTWERK_USER raftwerk get hello || true
             eventually 'raftwerk status --check'
-            eventually 'ls $A/var/backups/raftwerk/*.backup'
-            grep RaftwerkNodeDown alerts.yml""",
+            tar -tf tls.tar tls/ca.pem
+            grep 'runbook_url: "https://.*/docs/operate/runbook.md#raftwerknodedown' alerts.yml""",
         prints=(
             "2 users, 1 role; authentication is enabled",
-            "raftwerk_backup_age_seconds",
+            "raftwerk_build_info",
             "\nyes",
             "permission denied",
             "authentication is enabled: send",

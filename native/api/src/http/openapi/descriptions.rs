@@ -51,8 +51,8 @@ fields.
   the parameter for `/v1/chaos` and `/v1/past`.
 - **Host names.** Browsers must use an IP address, `localhost`, a member's host name or a name in
   `--allowed-hosts`. On loopback listeners this applies to all clients. Cross-origin writes are
-  rejected, except that a page served by another member may call the routes of the console and the
-  poll app.
+  rejected, except that a page in `--console-urls`, or one served by another member, may call the
+  routes of the console and the poll app, which include keys, transactions, leases and watches.
 - **Proxies.** A proxy must preserve `Host` (nginx: `proxy_set_header Host $http_host`). Watch
   responses disable nginx buffering. A proxy that connects to loopback may send `X-Forwarded-Host`
   instead.
