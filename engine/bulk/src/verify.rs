@@ -35,8 +35,8 @@ struct BrowsePage {
 }
 
 impl Summary {
-    /// Returns `None` if the node cannot tell. It may be too old, or the prefix may span an
-    /// unavailable range that the operation does not need.
+    /// Returns `None` if the node cannot tell. For example, the prefix may span an unavailable
+    /// range that the operation does not need.
     pub async fn read(transport: &impl Transport, prefix: &[u8]) -> Result<Option<Summary>, Error> {
         let request = Request {
             path: format!("v1/browse?limit=1&prefix={}", percent_encode(prefix)),

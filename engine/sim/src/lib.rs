@@ -54,7 +54,7 @@ pub use base::setup::{
 pub use base::setup::{CoreMutant, HostMutant};
 pub use base::text;
 pub use base::token::{decode_token, encode_token};
-pub use history::recording::text::{decode, strip_code_fence};
+pub use history::recording::text::strip_code_fence;
 pub use history::recording::{
     Annotation, LessonProgress, MAX_ANNOTATION_CHARS, MAX_FILE, RecordedAction, RecordedBranch,
     Recording, RecordingError, SavedPosition, URL_FRAGMENT, too_large_message,

@@ -49,3 +49,32 @@ pub fn percent_encode(bytes: &[u8]) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'~');
     percent_encoding::percent_encode(bytes, ESCAPED).to_string()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::decode_text;
+
+    #[test]
+    fn every_encoding_gives_the_same_text() {
+        let text = "{\"text\": \"Zürich\"}\r\n";
+        let utf16 = |order: fn(u16) -> [u8; 2]| {
+            let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
+            units.flat_map(order).collect::<Vec<u8>>()
+        };
+        let with_bom = format!("\u{feff}{text}").into_bytes();
+        for bytes in [
+            text.as_bytes().to_vec(),
+            with_bom,
+            utf16(u16::to_le_bytes),
+            utf16(u16::to_be_bytes),
+        ] {
+            assert_eq!(decode_text(&bytes).as_deref(), Ok(text));
+        }
+        let utf16_of_odd_length = &b"\xff\xfea"[..];
+        let utf16_with_lone_surrogate = &b"\xff\xfe\x00\xd8"[..];
+        let png_header = &b"\x89PNG\r\n"[..];
+        for bytes in [utf16_of_odd_length, utf16_with_lone_surrogate, png_header] {
+            assert!(decode_text(bytes).is_err());
+        }
+    }
+}

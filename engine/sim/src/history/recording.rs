@@ -24,6 +24,7 @@ use crate::history::run::{Claim, Run};
 use crate::history::{MAX_BRANCHES, MAX_POSITION};
 use changes::PackedSetup;
 pub use error::RecordingError;
+use raftwerk_wire::encoding::decode_text;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -335,7 +336,7 @@ impl Recording {
         if bytes.len() > MAX_FILE {
             return Err(RecordingError::FileTooLarge(bytes.len()));
         }
-        let text = text::decode(bytes).ok_or(RecordingError::InvalidEncoding)?;
+        let text = decode_text(bytes).map_err(|_| RecordingError::InvalidEncoding)?;
         let text = text::strip_code_fence(&text);
         if text.is_empty() {
             return Err(RecordingError::Empty);

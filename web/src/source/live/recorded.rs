@@ -10,7 +10,8 @@ use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::cluster::SeekOutcome;
 use gloo_timers::callback::Interval;
-use raftwerk_sim::{decode, strip_code_fence};
+use raftwerk_sim::strip_code_fence;
+use raftwerk_wire::encoding::decode_text;
 use raftwerk_wire::recording::{ClusterRecording, FailedCheck, VERSION, Window};
 use std::cell::Cell;
 use std::rc::Rc;
@@ -53,7 +54,7 @@ impl Playback {
 /// Parses a file. Returns `None` if it is not a cluster recording.
 #[must_use]
 pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterRecording>, String>> {
-    let text = decode(bytes)?;
+    let text = decode_text(bytes).ok()?;
     let text = strip_code_fence(&text);
     // Only a recording has a JSON field named `past`, which is its `version`. Text inside a JSON
     // string cannot match, because its quotes would be escaped.

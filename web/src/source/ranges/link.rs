@@ -10,10 +10,11 @@ use crate::base::text::{UserError, t};
 use crate::source::ranges::changes::{merge, split, split_main};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{
-    Action as SimAction, History, MAX_FILE, Op, Recording, RecordingError, decode, decode_token,
+    Action as SimAction, History, MAX_FILE, Op, Recording, RecordingError, decode_token,
     strip_code_fence,
 };
 use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::encoding::decode_text;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangeChange;
 use serde::{Deserialize, Serialize};
@@ -155,7 +156,7 @@ impl Link {
         if bytes.len() > MAX_FILE {
             return None;
         }
-        let text = decode(bytes)?;
+        let text = decode_text(bytes).ok()?;
         let text = strip_code_fence(&text);
         if !text.starts_with('{') {
             // The text is not JSON, so look for a link. A mail client may have wrapped it over

@@ -5,7 +5,8 @@ use super::report;
 use super::summary::coverage;
 use crate::runner::{Script, check_title};
 use anyhow::{Context, Result, bail};
-use raftwerk_sim::{Recording, Run, decode, strip_code_fence};
+use raftwerk_sim::{Recording, Run, strip_code_fence};
+use raftwerk_wire::encoding::decode_text;
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
@@ -35,7 +36,7 @@ pub fn script(options: &Options, file: &Path) -> Result<ExitCode> {
 
 fn read(file: &Path) -> Result<Script> {
     let bytes = fs::read(file)?;
-    let text = decode(&bytes).context("it is not a text file")?;
+    let text = decode_text(&bytes).ok().context("it is not a text file")?;
     Ok(strip_code_fence(&text).parse::<Script>()?)
 }
 
