@@ -6,7 +6,6 @@
 
 mod clients;
 mod cluster;
-mod console_lag;
 mod degraded;
 mod fleet;
 mod instructions;
@@ -73,12 +72,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "degraded" => degraded::run,
         "fleet" => fleet::run,
         "ranges" => server::ranges::run,
-        "console-overhead" => server::console_overhead::run,
         "size" => size::run,
-        "console-lag" => console_lag::run,
         _ => bail!(
             "unknown benchmark; choose core, server, instructions, overload, degraded, fleet, \
-             ranges, size, console-overhead or console-lag"
+             ranges or size"
         ),
     };
     let binary = take_file(&mut args, "--program")?;

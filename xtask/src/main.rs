@@ -76,10 +76,8 @@ Build and test commands for Raftwerk
                                  overload          a well-behaved client during overload, compared with etcd
                                  degraded          availability with slow disks, links and nodes, compared with etcd; needs root
                                  fleet             a rolling restart under 100,000 watches and 20,000 leases, compared with etcd
-                                 ranges            up to 64 ranges on three and five nodes
+                                 ranges            up to 64 ranges on three nodes
                                  size              a node with ten million keys; needs 13 GiB of RAM and disk
-                                 console-overhead  write throughput while a console is open
-                                 console-lag       the console's lag and idle time under load
   cargo xtask image [TAG]      build a Docker image of the server, named `raftwerk` by default;
                                --program builds only the static binary
   cargo xtask compose [--program FILE]

@@ -27,11 +27,6 @@ impl Clients {
         Ok(Clients(directory.join("raftwerk-bench-clients")))
     }
 
-    /// The binary of the gRPC server that does nothing.
-    pub fn floor_program(&self) -> PathBuf {
-        self.0.with_file_name("raftwerk-bench-floor")
-    }
-
     /// The command for a workload, such as `writes 64 256`.
     pub fn command(&self, endpoints: &str, load: &str) -> Command {
         let mut command = Command::new(&self.0);

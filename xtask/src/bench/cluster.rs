@@ -2,9 +2,8 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -207,29 +206,6 @@ impl Cluster {
         })
     }
 
-    /// Imitates a browser that shows the web console of the first node. Opens one WebSocket feed
-    /// for each of the three nodes, and discards what they send until the result is dropped.
-    pub fn open_console(&self) -> Result<ConsoleFeeds> {
-        let mut feeds = ConsoleFeeds(Vec::new());
-        for node in 1..=3 {
-            let mut stream = TcpStream::connect(self.addresses[0])?;
-            write!(
-                stream,
-                "GET /v1/observe?node={node} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n\
-                 Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: 1\r\n\r\n"
-            )?;
-            let mut status = [0; "HTTP/1.1 101".len()];
-            stream.read_exact(&mut status)?;
-            ensure!(
-                status.ends_with(b"101"),
-                "node {node} rejected the WebSocket upgrade"
-            );
-            feeds.0.push(stream.try_clone()?);
-            std::thread::spawn(move || std::io::copy(&mut stream, &mut std::io::sink()));
-        }
-        Ok(feeds)
-    }
-
     /// The zero-based index of the node that leads the cluster.
     pub fn leader(&self) -> Result<usize> {
         let is_leader = self.metric("etcd_server_is_leader")?;
@@ -283,17 +259,6 @@ pub fn address(nodes: &Nodes, id: u64) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], nodes.port(id)))
 }
 
-/// The connections of a simulated console.
-pub struct ConsoleFeeds(Vec<TcpStream>);
-
-impl Drop for ConsoleFeeds {
-    fn drop(&mut self) {
-        for stream in &self.0 {
-            let _ = stream.shutdown(Shutdown::Both);
-        }
-    }
-}
-
 /// Sends an HTTP request, such as `GET /metrics`, and returns the response body. Any status other
 /// than 200 is an error.
 pub fn request(address: &SocketAddr, line: &str, body: &str) -> Result<String> {
@@ -326,7 +291,7 @@ pub fn request_with_timeout(
 }
 
 /// The CPU time of a process, in microseconds.
-pub fn process_cpu_micros(pid: u32) -> Result<f64> {
+fn process_cpu_micros(pid: u32) -> Result<f64> {
     let stat = Stat::from_file(format!("/proc/{pid}/stat"))?;
     Ok((stat.utime + stat.stime) as f64 * TICK_MICROS)
 }

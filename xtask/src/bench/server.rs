@@ -3,8 +3,6 @@
 //! The speed of a shared host drifts, so each workload runs on the systems back to back, while the
 //! other system is idle. Each round uses new clusters.
 
-pub mod console_overhead;
-mod floor;
 mod login;
 pub mod ranges;
 mod tables;
@@ -22,7 +20,6 @@ use super::cluster::{
 };
 use super::tls::Certificates;
 use super::{Run, number};
-use floor::Floor;
 
 /// A load generator and its arguments, without the duration. `writes 64 256` means 64 clients that
 /// write values of 256 bytes.
@@ -59,18 +56,6 @@ const SECURE_LOADS: [(&str, &str); 3] = [
     ("256 writers, TLS and authentication", "writes 256 256"),
     ("64 readers, TLS and authentication", "reads 64"),
 ];
-
-/// The workloads in [`LOADS`] that also run against the server that does nothing.
-const FLOOR_LOADS: [&str; 5] = [
-    "64 writers",
-    "256 writers",
-    "64 readers",
-    "64 writers, shared",
-    "64 readers, shared",
-];
-
-/// The name under which that server's results are recorded, like a system's.
-const FLOOR: &str = "Floor";
 
 /// The names under which more measurements are recorded, like workloads: the write pause after
 /// killing the leader, a login on a busy core, and the memory of a cluster that was filled with keys.
@@ -126,8 +111,7 @@ pub fn run(run: &Run) -> Result<()> {
         eprintln!("\n{}", tables::write(&results, System::Baseline));
     }
     let tables = tables::write(&results, System::Etcd);
-    let floor = tables::write_floor(&results);
-    let text = format!(" etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}\n{floor}");
+    let text = format!(" etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}");
     let result = json!({"etcd": etcd, "results": results});
     run.publish("## Throughput and latency", &text, result)
 }
@@ -143,13 +127,7 @@ impl Comparison<'_> {
             run_load_generator(self.clients.command(&cluster.endpoints(), "objects"))?;
             clusters.push((system, cluster));
         }
-        let floor = Floor::start(&self.clients, &self.servers.data_dir)?;
-        // The floor alternates between first and last, as the systems do.
-        let is_floor_first = systems[0] != System::Etcd;
         for (name, load) in LOADS {
-            if is_floor_first {
-                self.measure_floor(&floor, name, load)?;
-            }
             for (system, cluster) in &clusters {
                 // etcd lacks Raftwerk's HTTP API.
                 if matches!(load, Load::Http(..)) && *system == System::Etcd {
@@ -157,9 +135,6 @@ impl Comparison<'_> {
                 }
                 let generator = self.generator(load, &cluster.endpoints());
                 self.record(*system, name, measure(cluster, generator)?);
-            }
-            if !is_floor_first {
-                self.measure_floor(&floor, name, load)?;
             }
         }
         // Finally, kill each leader half a second into a write workload.
@@ -192,17 +167,6 @@ impl Comparison<'_> {
                 &format!("{flags} --seconds {seconds}"),
             ),
         }
-    }
-
-    /// Runs a workload against the server that does nothing, if it is one of [`FLOOR_LOADS`].
-    fn measure_floor(&mut self, floor: &Floor, name: &str, load: Load) -> Result<()> {
-        if FLOOR_LOADS.contains(&name) {
-            // Repeat the endpoint, so that the clients open as many connections as to a cluster.
-            let endpoints = [floor.endpoint.as_str(); 3].join(",");
-            let result = floor.measure(self.generator(load, &endpoints))?;
-            self.record_as(format!("{FLOOR} {name}"), result);
-        }
-        Ok(())
     }
 
     /// Runs the workloads that use TLS and authentication.
@@ -252,10 +216,7 @@ impl Comparison<'_> {
     }
 
     fn record(&mut self, system: System, load: &str, result: Value) {
-        self.record_as(format!("{system:?} {load}"), result);
-    }
-
-    fn record_as(&mut self, name: String, result: Value) {
+        let name = format!("{system:?} {load}");
         eprintln!("{name}: {result}");
         self.results.entry(name).or_default().push(result);
     }
@@ -276,25 +237,12 @@ fn bench(servers: &Servers, endpoints: &str, flags: &str) -> Command {
 fn measure(cluster: &Cluster, generator: Command) -> Result<Value> {
     let costs = || {
         let syncs = cluster.metric("etcd_disk_wal_fsync_duration_seconds_count")?;
-        Ok(vec![
+        anyhow::Ok([
             ("syncs", syncs.iter().sum()),
             ("server_us", cluster.cpu_micros()?),
+            // The CPU time of the load generator, which counts once that process has exited.
+            ("driver_us", children_cpu_micros()?),
         ])
-    };
-    measure_costs(costs, generator)
-}
-
-/// Runs a load generator, and adds its own CPU time and the server's costs to its report, per
-/// request. `server_costs` reads counters, and names a JSON field for each.
-fn measure_costs(
-    server_costs: impl Fn() -> Result<Vec<(&'static str, f64)>>,
-    generator: Command,
-) -> Result<Value> {
-    let costs = || {
-        let mut costs = server_costs()?;
-        // The CPU time of the load generator, which counts once that process has exited.
-        costs.push(("driver_us", children_cpu_micros()?));
-        anyhow::Ok(costs)
     };
     let before = costs()?;
     let mut result = run_load_generator(generator)?;

@@ -26,8 +26,7 @@ give the nodes, as 127.0.0.1:7001,127.0.0.1:7002, and one of these loads:
   updates CALLERS SECONDS
   pages CALLERS SECONDS
   overload WORKLOAD,... API,... SECONDS
-for TLS, set BENCH_CA to a CA file, and optionally BENCH_TOKEN to a token
-`raftwerk-bench-floor ADDRESS` is a server that does nothing, for `writes` and `reads`";
+for TLS, set BENCH_CA to a CA file, and optionally BENCH_TOKEN to a token";
 
 fn main() -> Result<()> {
     let args = Vec::from_iter(std::env::args().skip(1));

@@ -1,8 +1,6 @@
 //! Formats the server benchmark as Markdown: ratios to another system, then absolute values.
 
-use super::{
-    FILLED, FLOOR, FLOOR_LOADS, LEADER_KILLED, LOADS, LOGIN, Load, Results, SECURE_LOADS, System,
-};
+use super::{FILLED, LEADER_KILLED, LOADS, LOGIN, Load, Results, SECURE_LOADS, System};
 use crate::bench::spread::{median, ratio_spread, rounded};
 use crate::report::Table;
 
@@ -67,36 +65,6 @@ pub fn write(results: &Results, other: System) -> String {
         others.row(label, &[both_medians(load, field), ratio(load, field)]);
     }
     format!("{ratios}\n{medians}\n{others}")
-}
-
-/// Renders the table that compares Raftwerk with the server that does nothing.
-pub fn write_floor(results: &Results) -> String {
-    let headings = [
-        "rate ratio",
-        "server CPU ratio",
-        "requests/s",
-        "server CPU, µs",
-        "client CPU, µs",
-    ];
-    let mut table = Table::new("Raftwerk / floor", &headings);
-    for load in FLOOR_LOADS {
-        let both = |field| {
-            ["Raftwerk", FLOOR].map(|system| values(results, &format!("{system} {load}"), field))
-        };
-        let ratio = |field| {
-            let [ours, floor] = both(field);
-            ratio_spread(&ours, &floor)
-        };
-        let cells = [
-            ratio("per_second"),
-            ratio("server_us"),
-            medians_cell(both("per_second")),
-            medians_cell(both("server_us")),
-            medians_cell(both("driver_us")),
-        ];
-        table.row(load, &cells);
-    }
-    table.to_string()
 }
 
 /// The value of `field` in each round, for Raftwerk and for the other system.
