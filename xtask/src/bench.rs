@@ -9,6 +9,7 @@ mod cluster;
 mod degraded;
 mod fleet;
 mod instructions;
+mod interfaces;
 mod overload;
 mod server;
 mod size;
@@ -68,14 +69,15 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "core" => core,
         "server" => server::run,
         "instructions" => instructions::run,
+        "interfaces" => interfaces::run,
         "overload" => overload::run,
         "degraded" => degraded::run,
         "fleet" => fleet::run,
         "ranges" => server::ranges::run,
         "size" => size::run,
         _ => bail!(
-            "unknown benchmark; choose core, server, instructions, overload, degraded, fleet, \
-             ranges or size"
+            "unknown benchmark; choose core, server, instructions, interfaces, overload, \
+             degraded, fleet, ranges or size"
         ),
     };
     let binary = take_file(&mut args, "--program")?;

@@ -73,6 +73,7 @@ Build and test commands for Raftwerk
                                  core              the core compared with other Raft crates; the simulator
                                  server            the server compared with etcd 3.5 or newer
                                  instructions      instructions and system calls per request, with Callgrind
+                                 interfaces        the CLI, HTTP, the gateway, DNS and light loads, compared with etcd
                                  overload          a well-behaved client during overload, compared with etcd
                                  degraded          availability with slow disks, links and nodes, compared with etcd; needs root
                                  fleet             a rolling restart under 100,000 watches and 20,000 leases, compared with etcd

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use procfs_core::FromRead;
-use procfs_core::process::{Stat, Status};
+use procfs_core::process::{Io, Stat, Status};
 use raftwerk_launcher::{Cluster as Nodes, Port};
 
 use super::Run;
@@ -194,6 +194,12 @@ impl Cluster {
         ids.map(|id| process_cpu_micros(self.nodes.pid(id))).sum()
     }
 
+    /// The bytes that all nodes have written to disk.
+    pub fn disk_bytes(&self) -> Result<f64> {
+        let ids = self.nodes.ids().into_iter();
+        ids.map(|id| disk_bytes(self.nodes.pid(id))).sum()
+    }
+
     /// The process ID of the node with this zero-based index.
     pub fn pid(&self, index: usize) -> u32 {
         self.nodes.pid(index as u64 + 1)
@@ -300,6 +306,11 @@ fn process_cpu_micros(pid: u32) -> Result<f64> {
 pub fn children_cpu_micros() -> Result<f64> {
     let stat = Stat::from_file("/proc/self/stat")?;
     Ok((stat.cutime + stat.cstime) as f64 * TICK_MICROS)
+}
+
+/// The bytes that a process has written to disk.
+pub fn disk_bytes(pid: u32) -> Result<f64> {
+    Ok(Io::from_file(format!("/proc/{pid}/io"))?.write_bytes as f64)
 }
 
 /// A memory field of a process, in bytes.

@@ -223,7 +223,7 @@ impl Comparison<'_> {
 }
 
 /// Builds a `raftwerk bench` command. It uses gRPC unless `flags` selects another API.
-fn bench(servers: &Servers, endpoints: &str, flags: &str) -> Command {
+pub fn bench(servers: &Servers, endpoints: &str, flags: &str) -> Command {
     let mut generator = Command::new(&servers.raftwerk);
     generator.args(["bench", "--json", "--endpoint", endpoints]);
     if !flags.contains("--api") {

@@ -8,14 +8,12 @@ use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use procfs_core::FromRead;
-use procfs_core::process::Io;
 
 use raftwerk_launcher::{Cluster, Process};
 
 use crate::bench::Run;
 use crate::bench::cluster::{
-    MemoryField, Servers, System, address, flush_page_cache, memory_bytes, request,
+    MemoryField, Servers, System, address, disk_bytes, flush_page_cache, memory_bytes, request,
 };
 
 /// The maximum wait for a node.
@@ -51,7 +49,7 @@ impl Node {
 
     /// The bytes that the process has written to disk.
     pub fn disk_bytes(&self) -> Result<f64> {
-        Ok(Io::from_file(format!("/proc/{}/io", self.pid))?.write_bytes as f64)
+        disk_bytes(self.pid)
     }
 
     pub fn signal(&self, name: &str) -> Result<()> {
