@@ -6,10 +6,8 @@ use std::time::Duration;
 /// The read buffer size for a peer connection. The WebSocket library zeroes it before each read.
 pub const PEER_READ_BYTES: usize = 16 << 10;
 
-/// The interval between resident memory measurements.
-pub(crate) const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The interval between reads of the cgroup's memory limit.
+/// The interval between reads of the cgroup's memory limit, and the longest between measurements of
+/// resident memory.
 pub(crate) const MEMORY_LIMIT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// At the subscriber limit, one that does not accept a write within this time is disconnected.

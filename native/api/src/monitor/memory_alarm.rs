@@ -1,7 +1,7 @@
 //! Measures this node's memory ([`raftwerk_channels::memory`]), compacts its replicas to fit, and
 //! raises its [`MemoryAlarm`] if that is not enough.
 
-use crate::limits::{MEMORY_CHECK_INTERVAL, MEMORY_LIMIT_INTERVAL};
+use crate::limits::MEMORY_LIMIT_INTERVAL;
 use crate::monitor::health::MEMORY_HIGH;
 use crate::service::group::GroupHandle;
 use crate::service::group::RequestContext;
@@ -22,11 +22,16 @@ use raftwerk_wire::ranges::MAIN;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 /// Measurements that fail for this long become a health problem.
 const UNMEASURED_GRACE: Duration = Duration::from_secs(3);
+
+/// A node with this much headroom is measured once per [`MEMORY_LIMIT_INTERVAL`], which is too short
+/// to fill it. One with less is measured proportionally more often, up to [`MAX_MEASUREMENTS`] times.
+const AMPLE_HEADROOM: u64 = 2 << 30;
+const MAX_MEASUREMENTS: u64 = 10;
 
 /// Runs the memory monitor. Never returns.
 pub async fn run(groups: &GroupRouter) {
@@ -46,10 +51,11 @@ async fn measure(main: &GroupHandle) {
     let mut gauge = node.memory_limit.borrow().map(MemoryGauge::new);
     let mut limit_read_at = Instant::now();
     let mut measured_at = Instant::now();
-    let mut ticks = interval(MEMORY_CHECK_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut pause = Duration::ZERO;
     loop {
-        ticks.tick().await;
+        sleep(pause).await;
+        // This applies unless the headroom is measured below.
+        pause = MEMORY_LIMIT_INTERVAL;
         let refusal = node
             .permits
             .watches
@@ -94,10 +100,18 @@ async fn measure(main: &GroupHandle) {
             if measured_at.elapsed() >= UNMEASURED_GRACE {
                 node.set_findings("memory", vec![unmeasured()]);
             }
+            pause = measurement_interval(0);
             continue;
         };
         measured_at = Instant::now();
         usage.headroom = gauge.headroom(resident);
+        // A full node's headroom is only a reserve.
+        let free = if gauge.is_high(resident) {
+            0
+        } else {
+            usage.headroom
+        };
+        pause = measurement_interval(free);
         // Stalled readers go first: the history is shortened only at half of the headroom, and the
         // alarm is raised well above `is_high`.
         let memory = Memory {
@@ -124,6 +138,11 @@ async fn measure(main: &GroupHandle) {
         let warning = (gauge.is_high(resident) && !is_full).then(|| high_memory_problem(limit));
         node.set_findings("memory", Vec::from_iter(warning));
     }
+}
+
+fn measurement_interval(headroom: u64) -> Duration {
+    let count = AMPLE_HEADROOM.div_ceil(headroom.max(1));
+    MEMORY_LIMIT_INTERVAL / count.min(MAX_MEASUREMENTS) as u32
 }
 
 fn high_memory_problem(limit: u64) -> HealthProblem {
@@ -210,8 +229,10 @@ async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result
 async fn sync_alarm(main: &GroupHandle) {
     let node = &main.node;
     let mut alarm = MemoryAlarm::default();
+    let mut usage = node.memory_usage.subscribe();
     loop {
-        sleep(MEMORY_CHECK_INTERVAL).await;
+        // Follow the measurements. A node without a limit publishes none.
+        let _ = timeout(MEMORY_LIMIT_INTERVAL, usage.changed()).await;
         // A failure is retried in the next round.
         let _ = disarm_for_removed(main).await;
         let is_raised = node.settings().alarms.contains(&(node.id, Alarm::NoSpace));
@@ -249,4 +270,18 @@ async fn disarm_for_removed(main: &GroupHandle) -> Result<(), ApiError> {
         Ok(())
     })
     .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_is_measured_more_often_as_it_runs_out() {
+        let millis = |mebibytes: u64| measurement_interval(mebibytes << 20).as_millis();
+        assert_eq!(
+            [0, 200, 512, 2_048, 99_999].map(millis),
+            [100, 100, 250, 1_000, 1_000]
+        );
+    }
 }
