@@ -98,7 +98,14 @@ pub async fn run(main: &GroupHandle) {
     let node = &*main.node;
     let relayer = Relayer::new(node);
     let mut previous = BTreeMap::new();
+    let mut applied = node.local_settings.subscribe();
     loop {
+        if previous.is_empty() {
+            // Do not wake a node that has no ranges.
+            let _ = applied
+                .wait_for(|settings| settings.ranges.groups().next().is_some())
+                .await;
+        }
         sleep(CHECK_INTERVAL).await;
         let settings = node.settings();
         let searches = Vec::from_iter(

@@ -180,26 +180,22 @@ impl Mailbox {
         self.closed.notify_one();
     }
 
-    /// Waits until there is something to do.
-    fn take(&self) -> Task {
+    /// Waits until there is something to do, and then until `not_before` unless the mailbox is closed.
+    /// Pausing here, and not after a write, spares a record that comes alone a second wakeup.
+    fn take(&self, not_before: Instant) -> Task {
         let idle = |task: &mut Task| {
             task.applied.is_empty() && task.destroyed.is_empty() && !task.is_closed
         };
         let mut task = self.task.lock();
         self.changed.wait_while(&mut task, idle);
+        let is_open = |task: &mut Task| !task.is_closed;
+        self.closed.wait_while_until(&mut task, is_open, not_before);
         Task {
             applied: std::mem::take(&mut task.applied),
             progress: std::mem::take(&mut task.progress),
             destroyed: std::mem::take(&mut task.destroyed),
             is_closed: task.is_closed,
         }
-    }
-
-    /// Sleeps for [`WRITE_INTERVAL`], or until the mailbox is closed.
-    fn pause(&self) {
-        let is_open = |task: &mut Task| !task.is_closed;
-        self.closed
-            .wait_while_for(&mut self.task.lock(), is_open, WRITE_INTERVAL);
     }
 }
 
@@ -351,13 +347,14 @@ fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
     ranges.remove(&MAIN);
     let mut file = None;
     let mut last_sync = Instant::now();
+    let mut next_write = Instant::now();
     loop {
         let Task {
             applied,
             progress,
             destroyed,
             is_closed,
-        } = mailbox.take();
+        } = mailbox.take(next_write);
         let is_sync_due = last_sync.elapsed() >= SYNC_INTERVAL;
         // Writes to a deleted file still succeed, so check that the file still has its name.
         let deleted = file.take_if(|file| (is_sync_due || is_closed) && !is_same_file(file, path));
@@ -381,7 +378,7 @@ fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
             let _ = file.as_ref().map(File::sync_data);
             last_sync = Instant::now();
         }
-        mailbox.pause();
+        next_write = Instant::now() + WRITE_INTERVAL;
     }
 }
 
