@@ -4,7 +4,7 @@
 mod srv;
 
 use futures_util::future::join_all;
-use hyper::http::{HeaderMap, Method, StatusCode};
+use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use raftwerk_disk::identity::RandomError;
 use raftwerk_net::client::connect::{ConnectError, addresses};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
@@ -14,6 +14,16 @@ use srv::SrvName;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
+
+/// Marks a `GET /v1/cluster` that only looks for members or the leader, so that it causes no test of
+/// an idle disk (RFC 7240).
+pub const PREFER_NO_WAIT: (&str, &str) = ("prefer", "wait=0");
+
+/// Adds [`PREFER_NO_WAIT`].
+pub fn prefer_no_wait(headers: &mut HeaderMap) {
+    let (name, value) = PREFER_NO_WAIT;
+    headers.append(name, HeaderValue::from_static(value));
+}
 
 /// The DNS timeout. The system resolver tries its second name server after five seconds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(7);
@@ -206,8 +216,10 @@ impl Seed {
             let method = method.clone();
             let url = format!("{url}{path}");
             async move {
+                let mut headers = HeaderMap::new();
+                prefer_no_wait(&mut headers);
                 client
-                    .request(method, &url, HeaderMap::new(), body.to_vec(), limits)
+                    .request(method, &url, headers, body.to_vec(), limits)
                     .await
             }
         };

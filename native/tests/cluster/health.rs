@@ -3,6 +3,7 @@
 use crate::common::{Cluster, wait_for};
 use crate::members::change;
 use raftwerk_wire::client::Status;
+use std::time::{Duration, Instant};
 
 /// Waits until a node reports a problem of this kind, in its status and in its metrics.
 async fn wait_for_problem(cluster: &Cluster, id: u64, kind: &str, text: &str) {
@@ -170,6 +171,29 @@ async fn failed_disk_probe_fails_readiness_not_liveness() {
     std::fs::remove_dir(&probe).unwrap();
     wait_until_healthy(&cluster).await;
     assert!(probe.is_file());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_health_request_tests_a_quiet_disk() {
+    let mut cluster = Cluster::started(1).await;
+    let probe = cluster.data(1).join(".disk-probe");
+    for path in ["/readyz", "/v1/cluster"] {
+        cluster.stop(1).await;
+        let _ = std::fs::remove_file(&probe);
+        let _ = std::fs::remove_dir(&probe);
+        cluster.start(1);
+        let routing = cluster.client(1).with_headers(&[("prefer", "wait=0")]);
+        let responds = async || routing.try_json::<Status>("/v1/cluster").await.is_some();
+        wait_for("the node has started", responds).await;
+        // A watched node would write its file within this time.
+        let quiet_until = Instant::now() + Duration::from_secs(8);
+        let has_been_quiet = async || responds().await && Instant::now() >= quiet_until;
+        wait_for("the node has been idle", has_been_quiet).await;
+        std::fs::create_dir(&probe).expect("no test write has created the file");
+        let response = cluster.client(1).get(path).await;
+        let body = String::from_utf8_lossy(&response.body);
+        assert!(body.contains("a test write"), "{path}: {body}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,7 +8,7 @@ use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use crate::encoding::json::json;
 use crate::etcd::{Etcd, EtcdCall};
 use crate::limits::READY_TIMEOUT;
-use crate::monitor::health::hardware_problem;
+use crate::monitor::health::{hardware_problem, refresh_disk};
 use crate::service::divergence::local_problem;
 use axum::body::Body;
 use axum::extract::State;
@@ -63,11 +63,14 @@ async fn unhealthy_reason(etcd: &Etcd, remote: Option<&Remote>, query: &str) -> 
     let linearizable = !has_parameter("serializable=true");
     // Liveness probes use `serializable=true`. They must not fail for a hardware problem, because
     // restarting the node would only hide it.
-    if linearizable && let Some(problem) = hardware_problem(&main.node) {
-        return Some(problem.message);
-    }
-    if linearizable && main.leader.borrow().leader.is_none() {
-        return Some("RAFT NO LEADER".to_string());
+    if linearizable {
+        refresh_disk(&main.node).await;
+        if let Some(problem) = hardware_problem(&main.node) {
+            return Some(problem.message);
+        }
+        if main.leader.borrow().leader.is_none() {
+            return Some("RAFT NO LEADER".to_string());
+        }
     }
     match timeout(READY_TIMEOUT, main.probe(linearizable)).await {
         Ok(Ok(())) => {

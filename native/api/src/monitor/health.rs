@@ -5,6 +5,8 @@ mod files;
 mod lag;
 mod settling;
 
+pub use disk_probe::{refresh_disk, watch_disk};
+
 use crate::monitor::tasks::{self, TASK_FAILED};
 use crate::service::divergence::{self, REPLICA_DIVERGED};
 use crate::service::group::GroupHandle;

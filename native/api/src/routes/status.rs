@@ -22,6 +22,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
+use raftwerk_peers::seeds::PREFER_NO_WAIT;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -32,6 +33,15 @@ pub(crate) async fn cluster(
     State(users): State<Arc<Users>>,
     request: Parts,
 ) -> HttpResult {
+    let (name, value) = PREFER_NO_WAIT;
+    if !request
+        .headers
+        .get_all(name)
+        .iter()
+        .any(|sent| sent == value)
+    {
+        health::refresh_disk(&main.node).await;
+    }
     let mut status = health::status(&main).await?;
     // Nodes share this route, so the caller may not have been identified yet. That can cost a
     // password hash, which only the console has a use for.
@@ -64,6 +74,7 @@ pub async fn readyz(
     if *main.node.phases.borrow() > ShutdownPhase::Serving {
         return Err(ApiError::stopping());
     }
+    health::refresh_disk(&main.node).await;
     let read = main.barrier(call.origin());
     let message = "this node cannot reach a leader with a quorum, or has not caught up; try \
                another node";
@@ -81,6 +92,7 @@ pub async fn metrics(
     State(main): State<Arc<GroupHandle>>,
     State(etcd): State<Arc<Etcd>>,
 ) -> Response<Body> {
+    health::watch_disk(&main.node);
     let mut gauges = range_gauges(&main.node);
     let alarms = main.node.settings().alarms.len();
     gauges.push(("alarms", "Number of active cluster alarms", alarms));

@@ -39,6 +39,21 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::watch;
 
+/// What requests for the node's health share with the monitor that tests its idle disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskDemand {
+    /// Somebody has asked since the monitor last looked.
+    pub is_requested: bool,
+    /// The disk may not have been written for a minute.
+    pub is_outdated: bool,
+}
+
+impl DiskDemand {
+    pub fn awaits_test(&self) -> bool {
+        self.is_requested && self.is_outdated
+    }
+}
+
 /// The state that all groups on this node share.
 pub struct LocalNode {
     pub id: NodeId,
@@ -65,6 +80,7 @@ pub struct LocalNode {
     pub problems: watch::Sender<Vec<HealthProblem>>,
     /// The problems that each background check last found, by the name of the check.
     findings: watch::Sender<BTreeMap<&'static str, Vec<HealthProblem>>>,
+    pub disk_demand: watch::Sender<DiskDemand>,
     /// The data directory (`--data`).
     pub data: PathBuf,
     /// `--client-ca` is given.
@@ -114,6 +130,7 @@ impl LocalNode {
             permits: NodePermits::default(),
             problems: watch::Sender::default(),
             findings: watch::Sender::default(),
+            disk_demand: watch::Sender::default(),
             data: info.data.clone(),
             accepts_client_certs: info.accepts_client_certs,
             lets_clients_pose_as_nodes: info.lets_clients_pose_as_nodes,

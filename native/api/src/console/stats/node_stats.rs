@@ -138,6 +138,7 @@ impl Sampler {
         seconds: u64,
         with_names: bool,
     ) -> Result<NodeStats, ApiError> {
+        crate::monitor::health::watch_disk(&self.node);
         let status = crate::monitor::health::status(&self.groups.main).await?;
         let usage = self.usage();
         let members = status.members.iter();

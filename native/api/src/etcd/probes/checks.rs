@@ -3,7 +3,7 @@
 use super::check_port;
 use crate::etcd::Etcd;
 use crate::limits::READY_TIMEOUT;
-use crate::monitor::health::hardware_problem;
+use crate::monitor::health::{hardware_problem, refresh_disk};
 use axum::extract::State;
 use axum::http::request::Parts;
 use raftwerk_net::problem::ApiError;
@@ -29,6 +29,7 @@ pub async fn ready(State(etcd): State<Arc<Etcd>>, head: Parts) -> Result<&'stati
             }
         }
         "data_corruption" => {
+            refresh_disk(&main.node).await;
             let settings = main.node.settings();
             let has_alarm = settings
                 .alarms

@@ -11,15 +11,17 @@ use super::{NOT_READY, files, local_groups, name_of};
 use crate::limits::REQUEST_TIMEOUT;
 use crate::service::group::GroupHandle;
 use crate::service::groups::GroupRouter;
-use crate::service::local_node::LocalNode;
+use crate::service::local_node::{DiskDemand, LocalNode};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_wire::client::health::Severity::Degraded;
 use raftwerk_wire::client::health::failing_writes::{self, Obstacle};
 use raftwerk_wire::client::health::{Cause, DISK_STALLED, HealthProblem};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
+pub(super) use slowness::SLOW_FSYNC;
 use slowness::Slowness;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -112,8 +114,6 @@ struct ReplicaTargets {
 #[derive(Default)]
 struct Overdue {
     fsync: bool,
-    /// Why the last test write to the disk failed, if it did.
-    disk_error: Option<String>,
     /// The names of the groups whose local replica is behind in applying its log.
     unapplied_groups: Vec<String>,
     /// For each node, the names of the groups in which it is a lagging follower of this node.
@@ -129,8 +129,22 @@ pub async fn run(groups: &GroupRouter, data_dir: &Path) {
     let mut replicas = BTreeMap::<(GroupId, ReplicaId), ReplicaTargets>::new();
     let mut probe = DiskProbe::default();
     let mut slowness = Slowness::default();
+    let node = &groups.node;
+    let mut demand = node.disk_demand.subscribe();
     loop {
-        sleep(Duration::from_secs(1)).await;
+        let mut next_sample = pin!(sleep(Duration::from_secs(1)));
+        let is_test_awaited = tokio::select! {
+            () = &mut next_sample => false,
+            _ = demand.wait_for(DiskDemand::awaits_test) => true,
+        };
+        if is_test_awaited {
+            probe.test_now(data_dir).await;
+            let slow_disk = slowness.sample_disk_test(probe.latency);
+            report_disk(node, probe.is_overdue(), &probe, slow_disk);
+            node.disk_demand
+                .send_modify(|demand| demand.is_outdated = false);
+            next_sample.await;
+        }
         let mut previous = std::mem::take(&mut replicas);
         let mut overdue = Overdue::default();
         for group in local_groups(groups) {
@@ -142,20 +156,35 @@ pub async fn run(groups: &GroupRouter, data_dir: &Path) {
         let is_wal_idle = replicas
             .values()
             .all(|targets| targets.writes.is_unchanged());
-        let is_probe_overdue = probe.tick(data_dir, is_wal_idle).await;
-        overdue.fsync |= is_probe_overdue;
-        overdue.disk_error.clone_from(&probe.error);
+        probe.tick(data_dir, is_wal_idle).await;
+        overdue.fsync |= probe.is_overdue();
         let mut problems = overdue.problems();
-        problems.extend(overdue.failing_writes(&groups.node));
+        problems.extend(overdue.failing_writes(node));
         let sync_totals = groups.main.local().metrics.sync_totals();
         let slow_disk = slowness.sample_disk(sync_totals, probe.latency);
-        problems.extend(slow_disk.filter(|_| !overdue.fsync));
-        let peers = &groups.node.peers;
+        report_disk(node, overdue.fsync, &probe, slow_disk);
+        let is_untested = is_wal_idle && !overdue.fsync;
+        node.disk_demand
+            .send_modify(|demand| probe.update_demand(demand, is_untested));
+        let peers = &node.peers;
         let election_min = Duration::from_micros(peers.timing().election_min.0);
         let round_trips = peers.links.take_longest_round_trips();
         problems.extend(slowness.sample_links(round_trips, election_min));
-        groups.node.set_findings("lag", problems);
+        node.set_findings("lag", problems);
     }
+}
+
+fn report_disk(node: &LocalNode, is_hung: bool, probe: &DiskProbe, slow: Option<HealthProblem>) {
+    let mut problems = Vec::from_iter(slow.filter(|_| !is_hung));
+    if is_hung || probe.error.is_some() {
+        let message = match &probe.error {
+            Some(err) => format!("a test write to its data directory failed: {err}"),
+            None => format!("an fsync has been pending for over {OVERDUE_SECONDS} seconds"),
+        };
+        let remedy = "Check its disk, and replace the node if the disk has failed.";
+        problems.push(Degraded.problem(DISK_STALLED, &message, remedy));
+    }
+    node.set_findings("disk", problems);
 }
 
 impl ReplicaTargets {
@@ -231,14 +260,6 @@ impl Overdue {
 
     fn problems(&self) -> Vec<HealthProblem> {
         let mut problems = Vec::new();
-        if self.fsync || self.disk_error.is_some() {
-            let message = match &self.disk_error {
-                Some(err) => format!("a test write to its data directory failed: {err}"),
-                None => format!("an fsync has been pending for over {OVERDUE_SECONDS} seconds"),
-            };
-            let remedy = "Check its disk, and replace the node if the disk has failed.";
-            problems.push(Degraded.problem(DISK_STALLED, &message, remedy));
-        }
         if !self.unapplied_groups.is_empty() {
             let message = format!(
                 "it is over {OVERDUE_SECONDS} seconds behind in applying the log of {}",

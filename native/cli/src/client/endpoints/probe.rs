@@ -5,6 +5,7 @@
 use super::{Endpoints, RETRY_DELAY};
 use anyhow::{Result, anyhow};
 use raftwerk_net::client::Response;
+use raftwerk_peers::seeds::prefer_no_wait;
 use raftwerk_wire::client::Status;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -109,8 +110,9 @@ fn reasons(endpoints: &Endpoints, health: &[Health]) -> String {
 }
 
 /// Probes one endpoint, after a pause.
-async fn probe(endpoints: Endpoints, index: usize, pause: Duration) -> (usize, Health) {
+async fn probe(mut endpoints: Endpoints, index: usize, pause: Duration) -> (usize, Health) {
     sleep(pause).await;
+    prefer_no_wait(&mut endpoints.request_headers);
     let url = format!("{}/v1/cluster", endpoints.urls[index]);
     let health = match endpoints.get_once(&url, PROBE_TIMEOUT).await {
         Ok(response) => classify(&response),

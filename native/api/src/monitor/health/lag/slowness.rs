@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// A second is slow if the fsyncs that ended in it took longer than this on average.
-const SLOW_FSYNC: Duration = Duration::from_millis(100);
+pub const SLOW_FSYNC: Duration = Duration::from_millis(100);
 
 /// A round trip is slow if it takes longer than this, and than half of `election_min`.
 const SLOW_ROUND_TRIP: Duration = Duration::from_millis(250);
@@ -74,7 +74,19 @@ impl Slowness {
         let before = std::mem::replace(&mut self.sync_totals, totals);
         let count = (totals.0 - before.0) as u32;
         let mean = (totals.1 - before.1).checked_div(count);
-        let millis = self.disk.push(mean.or(probe), SLOW_FSYNC)?;
+        self.push_disk(mean.or(probe))
+    }
+
+    /// Adds the result of a test that has repeated its slow writes, and so needs no further samples.
+    pub fn sample_disk_test(&mut self, latency: Option<Duration>) -> Option<HealthProblem> {
+        for _ in 1..SLOW_SAMPLES {
+            self.disk.push(latency, SLOW_FSYNC);
+        }
+        self.push_disk(latency)
+    }
+
+    fn push_disk(&mut self, latency: Option<Duration>) -> Option<HealthProblem> {
+        let millis = self.disk.push(latency, SLOW_FSYNC)?;
         let message = format!("its fsyncs take {}", describe_latency(millis, millis));
         let remedy = "Check the disks, and what else writes to them.";
         Some(HealthProblem {
@@ -146,6 +158,15 @@ mod tests {
         let slow = "its fsyncs take about 2 s";
         let messages = [2_010, 2_020, 2_010, 2_300, 1, 1, 1].map(&mut five_seconds);
         assert_eq!(messages, ["", "", "", slow, slow, "", ""]);
+    }
+
+    #[test]
+    fn one_test_suffices_for_a_warning() {
+        let test = |millis| {
+            let problem = Slowness::default().sample_disk_test(Some(Duration::from_millis(millis)));
+            problem.and_then(|problem| problem.latency_ms)
+        };
+        assert_eq!([5, 2_000].map(test), [None, Some(2_000)]);
     }
 
     #[test]
