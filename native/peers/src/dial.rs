@@ -26,7 +26,7 @@ use hyper::http::HeaderMap;
 use raftwerk_channels::clock;
 use raftwerk_core::{Span, Timing};
 use raftwerk_net::client::{self, Stream, connect};
-use raftwerk_node::admission::{DuplicateCheck, Rejection};
+use raftwerk_node::admission::{DuplicateCheck, PROBE_INTERVAL, Rejection};
 use raftwerk_wire::client::HEADER_NODE;
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
 use raftwerk_wire::ids::NodeId;
@@ -65,10 +65,11 @@ struct Backoff {
 
 impl Backoff {
     fn new(timing: &Timing) -> Backoff {
-        // A restarted peer must hear from its leader again before its election timeout.
-        let max = duration(timing.heartbeat) * 2;
+        // A restarted peer must hear from its leader again before its election timeout. A
+        // wiped one that is now a sole voter campaigns after two probe intervals.
+        let max = (duration(timing.heartbeat) * 2).min(duration(PROBE_INTERVAL));
         let next = INITIAL_BACKOFF.min(max);
-        let next_after_rejecting = PEER_REJECTED_BACKOFF.min(duration(timing.election_min) / 2);
+        let next_after_rejecting = duration(PROBE_INTERVAL).min(duration(timing.election_min) / 2);
         Backoff {
             next,
             max,
@@ -637,6 +638,17 @@ mod tests {
             assert_eq!(pauses[39], 2 * duration(timing.heartbeat));
             assert!(pauses[39] < duration(timing.election_min));
         }
+    }
+
+    #[test]
+    fn slow_heartbeats_do_not_delay_reaching_a_wiped_peer() {
+        let mut timing = Config::server(ReplicaId(1), ClusterId(1), 1).timing;
+        timing.heartbeat = Span::millis(2_000);
+        timing.election_min = Span::millis(20_000);
+        let mut backoff = Backoff::new(&timing);
+        let longest = (0..40).map(|_| backoff.next_delay()).max();
+        assert_eq!(longest, Some(duration(PROBE_INTERVAL)));
+        assert_eq!(backoff.next_after_rejecting, duration(PROBE_INTERVAL));
     }
 
     /// A peer may advertise an address that leads to another node. That must not delay attempts at

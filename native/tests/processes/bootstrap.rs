@@ -3,8 +3,8 @@
 mod mistakes;
 mod turnover;
 
-use crate::common::Cluster;
 use crate::common::members::{Learners, STABLE_TIMING, Voters, wait_for_members};
+use crate::common::{Cluster, wait_blocking};
 use raftwerk_launcher::Process;
 
 const SUCCESS: &str = "status: 0";
@@ -60,6 +60,20 @@ async fn cluster_starts_and_restarts_quietly_and_grows_under_any_leader() {
     wait_for_members(&cluster, 2, Voters(&[1, 2, 3, 4, 5]), Learners(&[])).await;
 }
 
+#[test]
+fn sole_voter_serves_without_waiting_for_its_election_timeout() {
+    let cluster = Cluster::reserve_addresses(1);
+    let line = "node --data n1 --disk-reserve 0 --listen @1 --bootstrap --election-ms-min 600000 \
+                --ranges users=u..v";
+    for _start in 0..2 {
+        let _node = cluster.launch(1, line);
+        cluster.expect_cli("range list --endpoint @1", "users");
+        for key in ["city", "user"] {
+            cluster.expect_cli(&format!("put {key} 1 --endpoint @1"), SUCCESS);
+        }
+    }
+}
+
 #[tokio::test]
 async fn wiped_node_stops_serving_and_its_advice_works() {
     let cluster = Cluster::reserve_addresses(3);
@@ -67,7 +81,13 @@ async fn wiped_node_stops_serving_and_its_advice_works() {
     drop(first);
     let data = cluster.directory().join("n1");
     std::fs::remove_dir_all(&data).unwrap();
-    let wiped = start(&cluster, 1, "");
+    let wiped = cluster.spawn(1, "node --data n1 --disk-reserve 0 --listen @1 --bootstrap");
+    // The first write that reaches the node waits for an election, which its peers must prevent.
+    wait_blocking("the node rejects a write", || {
+        let response = cluster.curl("-X PUT -d Bern @1/v1/kv/city");
+        assert!(!response.starts_with("HTTP/1.1 200"), "{response}");
+        response.starts_with("HTTP/1.1 503").then_some(())
+    });
     cluster.expect_log(1, "instead of --bootstrap");
     for path in ["readyz", "v1/kv/city", "v1/kv/city?read=stale"] {
         let response = cluster.curl(&format!("@1/{path}"));
