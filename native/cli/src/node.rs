@@ -2,6 +2,7 @@
 
 pub mod config;
 mod hangup;
+mod late_network;
 mod listen;
 mod previous_run;
 pub mod restart;
@@ -27,6 +28,7 @@ use raftwerk_server::signals::{Signals, ignore_hangup};
 use raftwerk_server::{ExitReason, archive_if_removed, must_finish_archive, read_join_state};
 use raftwerk_wire::ids::NodeId;
 use std::io;
+use std::iter::repeat;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
@@ -91,23 +93,34 @@ impl NodeCommand {
         }
     }
 
+    /// Each listen address with its flag.
+    fn listeners(&mut self) -> Vec<(&'static str, &mut Listen)> {
+        let mut all = vec![("--listen", &mut self.listen)];
+        all.extend(repeat("--etcd-listen").zip(&mut self.etcd_listen));
+        all.extend(repeat("--listen-metrics-urls").zip(&mut self.listen_metrics_urls));
+        all.extend(repeat("--dns").zip(&mut self.dns));
+        all
+    }
+
     /// Converts the flags to options, without consulting the data directory.
     fn flag_options(mut self) -> Result<NodeOptions> {
         // A supervisor crashes its nodes itself, so that it knows their state.
         if std::env::var_os(supervisor::VARIABLE).is_none() {
             self.options.api.crash = Some(restart::crash);
         }
-        let listen = self.listen.resolve("--listen")?;
-        let resolve = |urls: &[Listen], flag| -> Result<Vec<_>, _> {
-            urls.iter().map(|url| url.resolve(flag)).collect()
+        let mut warnings = Vec::new();
+        let mut resolve = |listen: &Listen, flag| -> Result<_> {
+            let url = listen.resolve(flag)?;
+            warnings.extend(listen.loopback_warning(flag, url.address));
+            Ok(url)
         };
-        let etcd_listen = resolve(&self.etcd_listen, "--etcd-listen")?;
-        let listen_metrics_urls = resolve(&self.listen_metrics_urls, "--listen-metrics-urls")?;
-        let dns = self
-            .dns
-            .as_ref()
-            .map(|dns| dns.resolve("--dns"))
-            .transpose()?;
+        let listen = resolve(&self.listen, "--listen")?;
+        let mut resolve_all = |urls: &[Listen], flag| -> Result<Vec<_>> {
+            urls.iter().map(|url| resolve(url, flag)).collect()
+        };
+        let etcd_listen = resolve_all(&self.etcd_listen, "--etcd-listen")?;
+        let listen_metrics_urls = resolve_all(&self.listen_metrics_urls, "--listen-metrics-urls")?;
+        let dns = resolve_all(self.dns.as_slice(), "--dns")?.pop();
         if dns.is_some_and(|dns| dns.tls) {
             bail!("--dns does not support TLS: omit https://");
         }
@@ -116,6 +129,7 @@ impl NodeCommand {
             cluster_assigns_id: flags.cluster_assigns_id(),
             flags,
             dns: dns.map(|dns| dns.address),
+            warnings,
             ..NameOptions::default()
         };
         Ok(NodeOptions {
@@ -260,7 +274,7 @@ fn archive_removed_data(options: &NodeOptions) -> Result<()> {
 ///
 /// # Errors
 /// The node failed to start or hit a fatal error.
-pub async fn run(flags: NodeCommand) -> Result<()> {
+pub async fn run(mut flags: NodeCommand) -> Result<()> {
     // Install signal handlers before anything slow, such as DNS resolution.
     let mut signals = Signals::catch()?;
     stop_signals::deliver()?;
@@ -274,6 +288,8 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
     logging::start(flags.log);
     let resolving = async {
         restart::wait_if_crashed().await;
+        let data = flags.options.data.clone();
+        late_network::wait(&data, flags.listeners()).await?;
         spawn_blocking(|| flags.options()).await
     };
     let options_or_error = tokio::select! {

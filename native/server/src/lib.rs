@@ -32,7 +32,7 @@ pub mod start;
 mod systemd;
 
 pub use join::archive::{archive_if_removed, must_finish_archive};
-pub use join::record::read as read_join_state;
+pub use join::record::{has_been_member, read as read_join_state};
 pub use start::RunningNode;
 
 use crate::options::NodeOptions;

@@ -8,6 +8,7 @@
 mod common;
 mod dns;
 mod joining;
+mod late;
 #[path = "../launcher/mod.rs"]
 mod launcher;
 mod namespaces;

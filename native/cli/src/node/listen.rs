@@ -14,6 +14,8 @@ const SYNTAX_HINT: &str = "expected the form 127.0.0.1:7001, localhost:7001 or :
 pub struct Listen {
     address: String,
     tls: bool,
+    /// The result of an earlier lookup. A network that is just coming up may fail a second one.
+    resolved: Option<SocketAddr>,
 }
 
 impl FromStr for Listen {
@@ -34,7 +36,11 @@ impl FromStr for Listen {
         };
         let port = full.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
         match port {
-            Some(Ok(_)) => Ok(Listen { address: full, tls }),
+            Some(Ok(_)) => Ok(Listen {
+                address: full,
+                tls,
+                resolved: None,
+            }),
             _ => Err(anyhow!("it has no valid port; {SYNTAX_HINT}")),
         }
     }
@@ -45,6 +51,7 @@ impl From<SocketAddr> for Listen {
         Listen {
             address: address.to_string(),
             tls: false,
+            resolved: None,
         }
     }
 }
@@ -57,24 +64,68 @@ impl Display for Listen {
 }
 
 impl Listen {
-    /// Resolves the listen address. If a name has several addresses, picks the first local one,
-    /// preferring IPv4 because most clients try it first.
+    /// Resolves the listen address.
     ///
     /// # Errors
     /// The name does not resolve.
     pub fn resolve(&self, flag: &str) -> anyhow::Result<ListenUrl> {
-        let invalid = |message: &dyn Display| anyhow!("{flag} {self}: {message}; {SYNTAX_HINT}");
-        let found = self.address.to_socket_addrs();
-        let mut addresses: Vec<SocketAddr> = found.map_err(|message| invalid(&message))?.collect();
-        addresses.sort_by_key(SocketAddr::is_ipv6);
-        let is_local = |address: &&SocketAddr| TcpListener::bind((address.ip(), 0)).is_ok();
-        let first = addresses.iter().find(is_local).or(addresses.first());
-        let address = *first.ok_or_else(|| invalid(&"it has no address"))?;
+        let address = self.resolved.map_or_else(|| self.look_up(), Ok);
         Ok(ListenUrl {
-            address: supported(address, || TcpListener::bind((address.ip(), 0)).map(drop)),
+            address: address.map_err(|err| anyhow!("{flag} {self}: {err}; {SYNTAX_HINT}"))?,
             tls: self.tls,
         })
     }
+
+    /// Resolves the address, if this host has it. Other errors, such as a port that is in use, do not
+    /// pass when the network comes up, and are left for the node to report.
+    pub fn into_available(mut self) -> anyhow::Result<Listen> {
+        let address = self.look_up()?;
+        if try_bind(address).is_err_and(|err| err.kind() == io::ErrorKind::AddrNotAvailable) {
+            bail!("this host does not have the address {}", address.ip());
+        }
+        self.resolved = Some(address);
+        Ok(self)
+    }
+
+    /// If a name has several addresses, picks the first local one, preferring IPv4 because most
+    /// clients try it first.
+    fn look_up(&self) -> io::Result<SocketAddr> {
+        let mut addresses = Vec::from_iter(self.address.to_socket_addrs()?);
+        addresses.sort_by_key(SocketAddr::is_ipv6);
+        let is_local = |address: &&SocketAddr| try_bind(**address).is_ok();
+        let first = addresses.iter().find(is_local).or(addresses.first());
+        let address = *first.ok_or_else(|| io::Error::other("it has no address"))?;
+        Ok(supported(address, || try_bind(address)))
+    }
+
+    /// The warning for a host name that has resolved to loopback. Debian maps a host's own name
+    /// there, although whoever gives that name expects other hosts to connect.
+    pub fn loopback_warning(&self, flag: &str, resolved: SocketAddr) -> Option<String> {
+        let (host, port) = self.address.rsplit_once(':')?;
+        let name = host.to_ascii_lowercase();
+        // This includes `node1.localhost`, `localhost.localdomain` and `ip6-loopback`.
+        let means_loopback = name.contains("localhost") || name.contains("loopback");
+        let is_address = self.address.parse::<SocketAddr>().is_ok();
+        if is_address || means_loopback || !resolved.ip().is_loopback() {
+            return None;
+        }
+        let scheme = if self.tls { "https://" } else { "" };
+        let advertise = match flag {
+            "--listen" => format!(" --advertise {self}"),
+            _ => String::new(),
+        };
+        Some(format!(
+            "{host} resolves to the loopback address {}, so other hosts cannot connect to {flag} \
+             {self}. To let them, use {flag} {scheme}0.0.0.0:{port}{advertise}",
+            resolved.ip()
+        ))
+    }
+}
+
+/// Binds any port of the address.
+fn try_bind(mut address: SocketAddr) -> io::Result<()> {
+    address.set_port(0);
+    TcpListener::bind(address).map(drop)
 }
 
 /// `[::]` means all addresses. On a host that was booted without IPv6, those are `0.0.0.0`.
@@ -104,6 +155,30 @@ mod tests {
         ] {
             let bind = || Err(io::Error::from_raw_os_error(error));
             assert_eq!(supported(text.parse().unwrap(), bind).to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn only_a_name_that_hides_loopback_gets_a_warning() {
+        let warning = |text: &str, resolved: &str| {
+            let listen: Listen = text.parse().unwrap();
+            listen.loopback_warning("--listen", resolved.parse().unwrap())
+        };
+        let remedy = "--listen https://0.0.0.0:5 --advertise https://pi1:5";
+        assert!(
+            warning("https://pi1:5", "127.0.1.1:5")
+                .unwrap()
+                .ends_with(remedy)
+        );
+        assert_eq!(warning("pi1:5", "10.0.0.1:5"), None);
+        for text in [
+            ":5",
+            "[::1]:5",
+            "LocalHost:5",
+            "node1.localhost:5",
+            "ip6-loopback:5",
+        ] {
+            assert_eq!(warning(text, "127.0.0.1:5"), None, "{text}");
         }
     }
 

@@ -1,22 +1,24 @@
 //! The URL of a node that has `--join` or `--bootstrap`, and no `--advertise`. It is derived at every
 //! start, since a container may get another address each time.
 
+use super::record::has_been_member;
 use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT};
 use crate::logging;
 use crate::options::{DEFAULT_LISTEN, ListenUrl, NodeOptions};
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{Addresses, read_json};
 use raftwerk_peers::seeds;
+use raftwerk_wire::peer_url::PeerUrl;
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::info;
+use tracing::{info, warn};
 
 /// The socket's address. For `0.0.0.0` or `::`, uses the local address that routes to the other
 /// nodes.
 ///
 /// # Errors
-/// No `--join` address became routable in time, or the cluster could not reach this node.
+/// On a first start, no `--join` address became routable in time, or the cluster could not reach this node.
 pub async fn advertised_url(
     options: &NodeOptions,
     socket: &TcpListener,
@@ -60,24 +62,33 @@ pub async fn resolved_join(options: &NodeOptions) -> Vec<String> {
 
 /// The peers' URLs in `addresses.json`.
 pub(super) fn stored_urls(data: &Path) -> Vec<String> {
-    let stored = read_json::<Addresses>(&data.join("addresses.json"));
-    stored
-        .ok()
-        .flatten()
-        .unwrap_or_default()
-        .into_values()
-        .collect()
+    stored_addresses(data).into_values().collect()
 }
 
-/// The address of the first network interface that `listen` covers, or else loopback.
-fn interface_ip(listen: SocketAddr) -> IpAddr {
+fn stored_addresses(data: &Path) -> Addresses {
+    let stored = read_json(&data.join("addresses.json"));
+    stored.ok().flatten().unwrap_or_default()
+}
+
+/// Whether `addresses.json` has a peer that could not reach this node on loopback.
+fn has_remote_peer(options: &NodeOptions) -> bool {
+    let mut peers = stored_addresses(&options.data);
+    peers.remove(&options.id);
+    let mut urls = peers.values().filter_map(|url| PeerUrl::parse(url).ok());
+    urls.any(|url| match url.host().trim_matches(['[', ']']) {
+        "localhost" => false,
+        host => !host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()),
+    })
+}
+
+/// The address of the first network interface that `listen` covers.
+fn interface_ip(listen: SocketAddr) -> Option<IpAddr> {
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
     let external = interfaces.iter().filter(|interface| {
         interface.is_oper_up() && !interface.is_loopback() && !interface.is_link_local()
     });
     let mut ips = external.map(if_addrs::Interface::ip);
     ips.find(|ip| ip.is_ipv4() || listen.is_ipv6())
-        .unwrap_or(DEFAULT_LISTEN.ip())
 }
 
 async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
@@ -88,22 +99,15 @@ async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
         options.names.stored_seeds.clone(),
     ]
     .concat();
-    if options.bootstrap {
-        let routed = route(options, &[&options.join[..], &stored_urls].concat()).await;
-        let routed = routed.ok().filter(|ip| !ip.is_loopback());
-        return Ok(routed.unwrap_or_else(|| interface_ip(options.listen)));
-    }
-    let deadline = Instant::now() + JOIN_TIMEOUT;
+    // A first start gives up, so that a typo shows. Any other may just precede the network.
+    let deadline = (!has_been_member(&options.data)).then(|| Instant::now() + JOIN_TIMEOUT);
     let mut logged = false;
     loop {
-        let reason = match route(options, &options.join).await {
+        let reason = match find_local_ip(options, &stored_urls).await {
             Ok(ip) => return Ok(ip),
             Err(reason) => reason,
         };
-        if let Ok(ip) = route(options, &stored_urls).await {
-            return Ok(ip);
-        }
-        if Instant::now() >= deadline {
+        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             let reason = format!(
                 "cannot find the address of this node: {reason}. Correct --join, or add --advertise"
             );
@@ -113,16 +117,41 @@ async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
             logged = true;
             let span = logging::node(options.id);
             let seconds = JOIN_TIMEOUT.as_secs();
-            info!(parent: &span, "no route to a --join address yet; retrying for {seconds} s: \
-                                  {reason}");
+            match deadline {
+                Some(_) => info!(parent: &span, "no route to a --join address yet; retrying for \
+                                                 {seconds} s: {reason}"),
+                None => warn!(parent: &span, "cannot find the address of this node: {reason}. \
+                                              Waiting for the network; to start without it, add --advertise"),
+            }
         }
         sleep(JOIN_RETRY_DELAY).await;
+    }
+}
+
+async fn find_local_ip(
+    options: &NodeOptions,
+    stored_urls: &[String],
+) -> Result<IpAddr, RouteError> {
+    if options.bootstrap {
+        let routed = route(options, &[&options.join[..], stored_urls].concat()).await;
+        let routed = routed.ok().filter(|ip| !ip.is_loopback());
+        let loopback = || (!has_remote_peer(options)).then_some(DEFAULT_LISTEN.ip());
+        let ip = routed
+            .or_else(|| interface_ip(options.listen))
+            .or_else(loopback);
+        return ip.ok_or(RouteError::NoInterface);
+    }
+    match route(options, &options.join).await {
+        Ok(ip) => Ok(ip),
+        Err(reason) => route(options, stored_urls).await.or(Err(reason)),
     }
 }
 
 /// Why none of the given nodes can be reached.
 #[derive(Debug, thiserror::Error)]
 enum RouteError {
+    #[error("this host has no network address")]
+    NoInterface,
     #[error("{0}")]
     Unresolved(String),
     #[error("there is no route from {0} to those nodes")]

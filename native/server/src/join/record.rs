@@ -66,6 +66,12 @@ pub fn write(record: &JoinState, data: &Path) -> Result<(), NodeError> {
     })
 }
 
+/// Whether a node has run with this directory, even if it has since lost its ID by a removal.
+#[must_use]
+pub fn has_been_member(data: &Path) -> bool {
+    data.join("identity.json").exists() || matches!(read(data), Ok(Some(state)) if state.was_member)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,6 +22,8 @@ pub struct NameOptions {
     pub created_cluster: bool,
     /// `--dns`.
     pub dns: Option<SocketAddr>,
+    /// Warnings from resolving the listen addresses.
+    pub warnings: Vec<String>,
 }
 
 impl super::NodeOptions {

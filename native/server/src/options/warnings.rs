@@ -23,6 +23,7 @@ impl NodeOptions {
             warnings.push(warning.to_string());
         }
         warnings.extend(self.limit_warnings());
+        warnings.extend_from_slice(&self.names.warnings);
         warnings
     }
 
