@@ -2,8 +2,9 @@
 //!
 //! DNS has its own timeout, because a dead name server takes far longer than a connection may. A
 //! lookup blocks its thread, so there is one thread per name, however many callers wait. Its result
-//! is cached even if they all time out. Every connection resolves the name again, and falls back to
-//! the cached addresses if that is slow or fails.
+//! is cached even if they all time out. It is reused for [`REUSE_TIME`], also if it is a failure,
+//! because a node dials a missing peer ten times a second. After that, a connection resolves the name
+//! again, and falls back to the cached addresses if that is slow or fails.
 //!
 //! All addresses of a name are tried with staggered starts (Happy Eyeballs, RFC 8305), so that an
 //! unreachable IPv6 address does not delay IPv4. The address that worked is tried first next time.
@@ -14,7 +15,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -28,6 +29,9 @@ const MAX_CACHED_NAMES: usize = 256;
 
 /// The maximum number of addresses to try per name.
 const MAX_ADDRESSES: usize = 64;
+
+/// How long a lookup's result spares the next one. A host at a new address is found this much later.
+const REUSE_TIME: Duration = Duration::from_secs(2);
 
 /// How long to wait for a fresh lookup before using cached addresses.
 const REFRESH_WAIT: Duration = Duration::from_millis(100);
@@ -89,7 +93,7 @@ pub async fn connect(
     RESOLVER.connect(authority, timeouts).await
 }
 
-/// Resolves a host name without falling back to cached addresses.
+/// Resolves a host name without falling back to older addresses.
 pub async fn addresses(host: &str, time_limit: Duration) -> Result<Vec<IpAddr>, ConnectError> {
     match host.trim_matches(['[', ']']).parse() {
         Ok(address) => Ok(vec![address]),
@@ -136,6 +140,23 @@ struct Host {
     pin: CachePin,
     /// Receives the result of the lookup in progress.
     running: Option<watch::Receiver<Option<Lookup>>>,
+    /// When the last lookup ended, and its error if it failed.
+    finished: Option<(Instant, Option<Arc<io::Error>>)>,
+}
+
+impl Host {
+    /// The lookup in progress, or one that has just ended.
+    fn current_lookup(&self) -> Option<watch::Receiver<Option<Lookup>>> {
+        match &self.finished {
+            Some((time, error)) if time.elapsed() < REUSE_TIME => {
+                let result = error
+                    .clone()
+                    .map_or_else(|| Ok(self.addresses.clone()), Err);
+                Some(watch::channel(Some(result)).1)
+            }
+            _ => self.running.clone(),
+        }
+    }
 }
 
 impl Resolver {
@@ -232,14 +253,14 @@ impl Resolver {
             .map_or_else(Vec::new, |host| host.addresses.clone())
     }
 
-    /// Starts a lookup, or joins the one in progress.
+    /// Starts a lookup, unless one is in progress or has just ended.
     fn start_lookup(
         &'static self,
         host: &str,
     ) -> Result<watch::Receiver<Option<Lookup>>, ConnectError> {
         let mut hosts = self.hosts.lock();
-        if let Some(running) = hosts.get(host).and_then(|host| host.running.clone()) {
-            return Ok(running);
+        if let Some(current) = hosts.get(host).and_then(Host::current_lookup) {
+            return Ok(current);
         }
         if hosts.values().filter(|host| host.running.is_some()).count() >= MAX_LOOKUPS {
             return Err(ConnectError::TooManyLookups);
@@ -265,10 +286,12 @@ impl Resolver {
         let mut hosts = self.hosts.lock();
         let host = hosts.entry(host.to_string()).or_default();
         host.running = None;
+        let found = found.and_then(|addresses| match addresses.is_empty() {
+            true => Err(io::Error::other("empty DNS response").into()),
+            false => Ok(addresses),
+        });
+        host.finished = Some((Instant::now(), found.as_ref().err().cloned()));
         let mut addresses = found?;
-        if addresses.is_empty() {
-            return Err(io::Error::other("empty DNS response").into());
-        }
         addresses.truncate(MAX_ADDRESSES);
         // A new address has no position, and `None` sorts first.
         addresses.sort_by_key(|ip| host.addresses.iter().position(|cached| cached == ip));

@@ -3,7 +3,7 @@
 use super::*;
 use std::net::Ipv4Addr;
 use std::sync::Barrier;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::SeqCst};
 use tokio::net::TcpListener;
 
 const TIMEOUTS: ConnectTimeouts = ConnectTimeouts {
@@ -17,6 +17,13 @@ fn loopback(last: u8) -> IpAddr {
 
 fn resolver(resolve: fn(&str) -> io::Result<Vec<IpAddr>>) -> &'static Resolver {
     Box::leak(Box::new(Resolver::new(resolve)))
+}
+
+/// Makes the last lookup of `host` too old to be reused.
+fn expire(resolver: &Resolver, host: &str) {
+    let mut hosts = resolver.hosts.lock();
+    let (time, _) = hosts.get_mut(host).unwrap().finished.as_mut().unwrap();
+    *time -= REUSE_TIME;
 }
 
 async fn server() -> (TcpListener, u16) {
@@ -50,12 +57,34 @@ async fn slow_lookup_continues_for_next_attempt() {
     let (connected, _) = tokio::join!(resolver.connect(&authority, TIMEOUTS), finish);
     assert!(connected.is_ok());
     // The next lookup never finishes, so the cached address is used.
+    expire(resolver, "n1");
     assert!(
         resolver
             .connect(&authority, short_dns_timeout)
             .await
             .is_ok()
     );
+}
+
+/// The peer is down, then loses its name, and then returns at another address.
+#[tokio::test]
+async fn repeated_attempts_share_a_lookup_until_it_expires() {
+    static LOOKUPS: AtomicU8 = AtomicU8::new(0);
+    let resolver = resolver(|_| match LOOKUPS.fetch_add(1, SeqCst) {
+        0 => Ok(vec![Ipv6Addr::LOCALHOST.into()]),
+        1 => Err(io::Error::other("no such name")),
+        _ => Ok(vec![loopback(1)]),
+    });
+    let (_listener, port) = server().await;
+    let authority = format!("n1:{port}");
+    for (lookups, is_reached) in [(1, false), (2, false), (3, true)] {
+        for _ in 0..3 {
+            let connected = resolver.connect(&authority, TIMEOUTS).await;
+            assert_eq!(connected.is_ok(), is_reached);
+        }
+        assert_eq!(LOOKUPS.load(SeqCst), lookups);
+        expire(resolver, "n1");
+    }
 }
 
 /// The removed hosts still accept connections, as behind a proxy, and the permanent peer is down.
@@ -89,6 +118,7 @@ async fn cached_addresses_are_used_while_dns_is_down() {
     let authority = format!("n1:{port}");
     assert!(resolver.connect(&authority, TIMEOUTS).await.is_ok());
     DOWN.store(true, SeqCst);
+    expire(resolver, "n1");
     assert!(resolver.connect(&authority, TIMEOUTS).await.is_ok());
     let message = resolver
         .connect("n2:1", TIMEOUTS)
