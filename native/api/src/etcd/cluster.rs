@@ -4,6 +4,7 @@
 //! voter is listed as one, and is promoted once it is running (see `profile`).
 
 use super::{EtcdCall, pb};
+use crate::limits::MAX_NODE_ID;
 use crate::service::Internal;
 use crate::service::groups::Scope;
 use crate::service::ranges::check_removal;
@@ -17,6 +18,7 @@ use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberStatus};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
+use ring::digest::{SHA256, digest};
 
 const NOT_FOUND: Status = NotFound.with_static("etcdserver: member not found");
 const URL_IN_USE: Status = FailedPrecondition.with_static("etcdserver: Peer URLs already exists");
@@ -49,7 +51,7 @@ pub async fn add(
             FailedPrecondition.with_static("etcdserver: too many learner members in cluster")
         );
     }
-    let id = add_with_free_id(&call, &peer_urls[0]).await?;
+    let id = add_with_free_id(&call, &peer_urls[0], &before).await?;
     let record = |settings: &mut Settings| {
         let member = settings.members.entry(id).or_default();
         // Two concurrent calls with the same URL pick the same ID, so both succeed as one
@@ -73,13 +75,27 @@ pub async fn add(
     })
 }
 
-/// Adds a member under the lowest ID that was never used, and returns that ID. If a concurrent call
+/// Adds a member under the first ID that was never used, and returns that ID. If a concurrent call
 /// takes the ID first, this tries the next one.
-async fn add_with_free_id(call: &EtcdCall, url: &str) -> Result<NodeId, Status> {
+///
+/// IDs count up from 1, unless the members have long ones, as etcd's flags produce. The scripts of
+/// such a cluster search for an ID as text, and `1` would match every member.
+async fn add_with_free_id(
+    call: &EtcdCall,
+    url: &str,
+    members: &[pb::Member],
+) -> Result<NodeId, Status> {
     let node = &call.group.node;
     let used = node.peers.roster.used_ids();
+    let has_long_ids = members.iter().any(|member| member.id > u32::MAX.into());
     let free = (1..)
-        .map(NodeId)
+        .map(|n| {
+            if has_long_ids {
+                long_id(&node.cluster, url, n)
+            } else {
+                NodeId(n)
+            }
+        })
         .filter(|id| !used.contains(id.0) && node.url(*id).is_none());
     for id in free.take(MAX_ID_ATTEMPTS) {
         let url = url.to_string();
@@ -89,6 +105,14 @@ async fn add_with_free_id(call: &EtcdCall, url: &str) -> Result<NodeId, Status> 
         }
     }
     Err(FailedPrecondition.with_static("etcdserver: member ID already exist"))
+}
+
+/// The `n`th candidate for the member at `url`. Every node derives the same one.
+fn long_id(cluster: &str, url: &str, n: u64) -> NodeId {
+    let hash = digest(&SHA256, format!("{cluster} {url} {n}").as_bytes());
+    let bytes = hash.as_ref().first_chunk().expect("a hash has 32 bytes");
+    let highest_bit = MAX_NODE_ID / 2 + 1;
+    NodeId((u64::from_be_bytes(*bytes) & MAX_NODE_ID) | highest_bit)
 }
 
 pub async fn remove(

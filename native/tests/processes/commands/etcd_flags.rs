@@ -369,6 +369,39 @@ fn member_added_via_etcd_api_joins_as_existing() {
     }
 }
 
+#[tokio::test]
+async fn member_added_to_a_cluster_with_long_ids_gets_an_unused_long_one() {
+    let cluster = Cluster::reserve_addresses(4);
+    let first = "node --name a --data-dir n1 --listen-peer-urls http://@1 --disk-reserve 0 \
+                 --listen-client-urls http://@4 --initial-cluster a=http://@1";
+    let _first = cluster.launch(1, first);
+    cluster.expect_cli("put city Basel --endpoint @1", "status: 0");
+    let add = async || {
+        let body = cluster.expand(r#"{"peerURLs":["http://@2"]}"#);
+        let added = cluster
+            .client(1)
+            .post("/v3/cluster/member/add", &body)
+            .await;
+        let added: serde_json::Value = serde_json::from_slice(&added.body).unwrap();
+        let id: u64 = added["member"]["ID"].as_str().unwrap().parse().unwrap();
+        assert!((1 << 52..1 << 53).contains(&id), "{id}");
+        id
+    };
+    let removed = add().await;
+    cluster.expect_change(
+        &format!("member remove {removed} --endpoint @1"),
+        "status: 0",
+    );
+    let id = add().await;
+    assert_ne!(id, removed);
+    let second = "node --name b --data-dir n2 --listen-peer-urls http://@2 --disk-reserve 0 \
+                  --listen-client-urls http://@3 --initial-cluster a=http://@1,b=http://@2 \
+                  --initial-cluster-state existing";
+    let _second = cluster.launch(2, second);
+    cluster.expect_log(2, &format!("node {id}: listening"));
+    cluster.expect_cli("get city --read follower --endpoint @3", "Basel");
+}
+
 #[test]
 fn removed_member_that_joined_as_existing_stays_removed() {
     let cluster = Cluster::reserve_addresses(3);
