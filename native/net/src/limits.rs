@@ -5,6 +5,12 @@ use std::time::Duration;
 /// The maximum number of other nodes' observe streams that are relayed to the web UI.
 pub const OBSERVE_RELAYS: usize = 64;
 
+/// A closing connection waits for its client to close too, unless that is silent for this long.
+pub const LINGER_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest total of that wait for an HTTP/2 client.
+pub const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// During shutdown, an idle connection stays open this long, because a request may be in flight.
 pub const LAST_REQUEST_GRACE: Duration = Duration::from_millis(25);
 

@@ -3,6 +3,7 @@
 mod connection;
 mod event_source;
 mod hangup;
+mod linger;
 mod parse_errors;
 mod peer_port;
 mod permits;

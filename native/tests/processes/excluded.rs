@@ -6,6 +6,7 @@ use crate::common::{Client, Cluster, TIMEOUT, wait_for};
 use crate::membership::change;
 use prost::Message;
 use raftwerk_api::etcd::proto::v3lockpb::{LockRequest, LockResponse};
+use raftwerk_launcher::Process;
 use raftwerk_net::client::channel::CallError;
 use raftwerk_net::grpc::Code;
 use raftwerk_wire::client::Status;
@@ -62,6 +63,9 @@ async fn removed_member_ends_its_streams_and_refuses_grpc() {
         assert!(matches!(end, Err(CallError::Status(status)) if status.code == Code::Unavailable));
     }
     assert!(!serves_grpc(&cluster, follower).await);
+    // A node that waited for a request would also respond to this one.
+    let probe = cluster.curl(&format!("--http2-prior-knowledge @{follower}/healthz"));
+    assert!(probe.starts_with("curl: "), "{probe}");
     assert!(cluster.status(follower).await.removed);
     assert_eq!(client.get("/healthz").await.status, 200);
     // etcdctl chooses among its endpoints at random.
@@ -115,4 +119,11 @@ fn removed_member_offers_only_http1_over_tls() {
     );
     cluster.expect_change(&format!("member remove 2 {cli}"), "status: 0");
     cluster.expect_curl(probe, "HTTP/1.1:200");
+    let mut etcdctl = cluster.command_line(
+        "etcdctl",
+        "--cacert tls/ca.pem --endpoints https://@2 get a",
+    );
+    etcdctl.env("NO_PROXY", "*");
+    let _client = Process::start(etcdctl, &cluster.scratch_file()).unwrap();
+    cluster.expect_log(2, "this node is excluded from its cluster");
 }

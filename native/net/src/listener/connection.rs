@@ -3,6 +3,7 @@
 use super::Protocols;
 use super::event_source::EventSource;
 use super::hangup::Hangup;
+use super::linger;
 use super::parse_errors::{ExplainErrors, ResponsePhase};
 use super::peer_port::NodesOnly;
 use super::permits::{ConnectionPermit, ConnectionState, Endless, Permits};
@@ -10,7 +11,8 @@ use super::policy::{ListenerPolicy, Stream};
 use crate::grpc::{self, Code};
 use crate::http2;
 use crate::limits::{
-    FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, PERMIT_WAIT, REQUEST_HEAD_BYTES,
+    FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, LINGER_PAUSE, LINGER_TIMEOUT, PERMIT_WAIT,
+    REQUEST_HEAD_BYTES,
 };
 use crate::problem::ApiError;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
@@ -283,13 +285,16 @@ impl Context {
         mut input: BytesMut,
         protocols: Option<Arc<dyn Protocols>>,
     ) {
+        // A gRPC client sends no request before the server's first frame, so waiting for one would
+        // only delay its move to another endpoint.
+        if !self.probes_only && protocols.as_deref().is_some_and(is_excluded) {
+            return;
+        }
         // A connection that was accepted beyond the client limit holds a permit that is reserved
         // for peers and operators. It may serve gRPC only if it now gets a client permit.
         let has_client_permit =
             !self.was_accepted_over_limit || self.permits.acquire_client_permit(&self.state).await;
-        let protocols = protocols.filter(|protocols| {
-            has_client_permit && !self.probes_only && !is_excluded(&**protocols)
-        });
+        let protocols = protocols.filter(|_| has_client_permit && !self.probes_only);
         // A connection that cannot serve gRPC is closed at once if it starts with a gRPC call.
         // Otherwise it serves ordinary HTTP requests for a short time.
         let is_short_lived = protocols.is_none();
@@ -298,19 +303,26 @@ impl Context {
         }
         let mut exclusion = protocols.as_ref().map(|protocols| protocols.exclusion());
         let excluded = async { Some(exclusion.as_mut()?.wait_for(|is| *is).await.is_ok()) };
+        let mut may_have_unsent_response = false;
         let closing = async {
             tokio::select! {
                 Some(true) = excluded => {}
                 () = reached(self.phases.clone(), ShutdownPhase::Closing) => {}
-                () = self.state.evicted() => {}
+                // Only an idle connection is evicted, and another client waits for its permit.
+                () = self.state.evicted() => return,
                 // The time is short for two reasons. A reserved permit must be freed for peers. And
                 // a node that is still joining has no gRPC service yet, so its client should
                 // reconnect later.
                 () = sleep(FIRST_REQUEST_TIMEOUT), if is_short_lived => {}
             }
+            may_have_unsent_response =
+                self.state.is_active() || self.state.idle_time() < LINGER_PAUSE;
         };
         let context = self;
-        let _ = http2::serve(socket, input, Http2 { context, protocols }, closing).await;
+        let served = http2::serve(&mut socket, input, Http2 { context, protocols }, closing).await;
+        if served.is_ok() && may_have_unsent_response {
+            linger::close(socket, LINGER_TIMEOUT).await;
+        }
     }
 
     /// Handles an HTTP/1 request, and updates the connection's idle state.

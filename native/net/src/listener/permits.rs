@@ -352,16 +352,20 @@ impl ConnectionState {
         *self.websocket.lock() = permit;
     }
 
+    /// The time since bytes were last received or sent.
+    pub fn idle_time(&self) -> Duration {
+        let last_activity = Duration::from_millis(self.last_activity_ms.load(Relaxed));
+        self.epoch.elapsed().saturating_sub(last_activity)
+    }
+
     /// Whether the connection can be evicted. A client that sends requests back to back is never
     /// idle, unless it may be retrying a refused watch.
     fn is_idle(&self, refuses_watches: bool) -> bool {
-        let last_activity = Duration::from_millis(self.last_activity_ms.load(Relaxed));
-        let idle_time = self.epoch.elapsed().saturating_sub(last_activity);
         // Evicting a reserved connection would free no client permit, and one that is already
         // evicted is about to close.
         let is_exempt = self.has_reserved_permit() || self.evicted.load(Relaxed);
         let is_refused = refuses_watches && self.has_watched.load(Relaxed);
-        !self.is_active() && !is_exempt && (is_refused || idle_time >= IDLE_CLOSED_AFTER)
+        !self.is_active() && !is_exempt && (is_refused || self.idle_time() >= IDLE_CLOSED_AFTER)
     }
 }
 

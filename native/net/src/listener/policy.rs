@@ -1,5 +1,6 @@
 //! Decides which connections a listener accepts, and performs the TLS handshake.
 
+use super::linger;
 use super::parse_errors::closing_response;
 use super::permits::ConnectionPermit;
 use super::socket::Socket;
@@ -12,16 +13,21 @@ use raftwerk_wire::problem::ErrorKind;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncWriteExt, copy, sink};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::Error::NoApplicationProtocol;
 use tokio_rustls::rustls::server::Acceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
 /// The first byte of a TLS connection (RFC 8446, section 5.1).
 const HANDSHAKE_RECORD: u8 = 22;
+
+/// Why a node that offers no HTTP/2 shares no protocol with a client.
+const EXCLUDED: &str = "this node is excluded from its cluster, so it refuses gRPC and HTTP/2. \
+                        Remove it from the client's endpoints";
 
 /// An incoming connection.
 pub(super) type Stream = Either<Socket, Box<TlsStream<Socket>>>;
@@ -136,10 +142,10 @@ impl ListenerPolicy {
         // This handle can close the connection later, if its certificate becomes invalid.
         let connection = socket.hangup();
         // Log only TLS errors, not network errors.
-        let log = |error: &io::Error| {
-            if let Some(err) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
-                tls.log_rejection(address, &explain(err));
-            }
+        let log = |error: &io::Error| match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(NoApplicationProtocol) if !offers_http2 => tls.log_rejection(address, EXCLUDED),
+            Some(err) => tls.log_rejection(address, &explain(err)),
+            None => {}
         };
         let handshake = LazyConfigAcceptor::new(Acceptor::default(), socket).await;
         let handshake = handshake.inspect_err(log).ok()?;
@@ -208,11 +214,8 @@ impl ListenerPolicy {
 }
 
 /// Sends `response` and closes the connection. Always returns `None`, for the caller to pass on.
-/// Input is drained before closing, because unread data would cause a TCP reset, and the client
-/// would lose the response.
 async fn reject(mut socket: Socket, response: &[u8]) -> Option<Stream> {
     socket.write_all(response).await.ok()?;
-    socket.shutdown().await.ok()?;
-    let _ = timeout(FIRST_REQUEST_TIMEOUT, copy(&mut socket, &mut sink())).await;
+    linger::close(socket, FIRST_REQUEST_TIMEOUT).await;
     None
 }
