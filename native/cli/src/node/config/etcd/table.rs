@@ -96,7 +96,8 @@ const TABLE: &[(&str, Handling)] = &[
       distributed-tracing-service-name distributed-tracing-instance-id \
       distributed-tracing-sampling-rate",
      Ignored(&["false"], "`/metrics` is always complete, and there is no profiling or tracing")),
-    ("cors", Ignored(&[], "the etcd API rejects cross-origin requests")),
+    ("cors",
+     Ignored(&[], "the etcd API rejects cross-origin requests; `--console-urls` lets a page use the HTTP API")),
     ("proxy-failure-wait proxy-refresh-interval proxy-dial-timeout proxy-write-timeout \
       proxy-read-timeout discovery-fallback",
      Ignored(&[], "there is no proxy mode")),
