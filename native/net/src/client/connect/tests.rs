@@ -194,6 +194,7 @@ async fn unresolved_localhost_name_falls_back_to_loopback_only_if_enabled() {
     };
     assert!(!connects("node2.localhost").await);
     resolver.has_localhost_fallback.store(true, SeqCst);
+    expire(resolver, "node2.localhost");
     assert!(connects("node2.localhost").await);
     assert!(!connects("node2.notlocalhost").await);
     assert_eq!(resolver.look_up("known.localhost").unwrap(), [loopback(9)]);
