@@ -9,6 +9,7 @@ mod cluster;
 mod command_kind;
 mod message;
 mod node;
+mod preview;
 mod redaction;
 mod settings;
 mod state;
@@ -26,6 +27,7 @@ pub use node::{
     AutopilotView, ChangeView, DiskView, NodeView, PeerView, ReadView, SnapshotView, TimerView,
     TransferView, VoteView, describe_held,
 };
+pub use preview::EntryPreview;
 pub use redaction::{HIDDEN, RedactedSummary};
 pub use settings::{LinkQuality, RunSettings, Timeouts, ms};
 pub use state::{

@@ -30,7 +30,7 @@ impl From<&Entry> for RedactedSummary {
             && bytes.len() <= MAX_DECODED_BYTES
             && let Ok(mut request) = Request::decode(bytes)
         {
-            hide_values(&mut request.command);
+            replace_values(&mut request.command, hide);
             return RedactedSummary {
                 text: request.describe(),
                 command: CommandView::of(&request.command),
@@ -42,22 +42,25 @@ impl From<&Entry> for RedactedSummary {
     }
 }
 
+/// Passes each value to `replace`, and removes the items that an import or a migration copies.
 /// The patterns have no `..`, so that a new command or field does not compile until it is listed.
-fn hide_values(command: &mut Command) {
+pub(super) fn replace_values(command: &mut Command, replace: fn(&mut Payload)) {
     match command {
-        Command::Put { key: _, value } | Command::SetSettings { expect: _, value } => hide(value),
+        Command::Put { key: _, value } | Command::SetSettings { expect: _, value } => {
+            replace(value)
+        }
         Command::CompareAndSet {
             key: _,
             expect,
             value,
         } => {
-            value.iter_mut().for_each(hide);
+            value.iter_mut().for_each(replace);
             match expect {
-                Expect::Value(value) => hide(value),
+                Expect::Value(value) => replace(value),
                 Expect::Absent | Expect::Revision(_) => {}
             }
         }
-        Command::Transaction(transaction) => hide_in_transaction(transaction),
+        Command::Transaction(transaction) => replace_in_transaction(transaction, replace),
         Command::Import { id: _, step } => match step {
             ImportStep::Add { leases: _, items } => items.clear(),
             ImportStep::Begin
@@ -92,7 +95,7 @@ fn hide_values(command: &mut Command) {
     }
 }
 
-fn hide_in_transaction(transaction: &mut Transaction) {
+fn replace_in_transaction(transaction: &mut Transaction, replace: fn(&mut Payload)) {
     let Transaction {
         compares,
         success,
@@ -105,7 +108,7 @@ fn hide_in_transaction(transaction: &mut Transaction) {
     } in compares
     {
         match target {
-            Target::Value(value) => hide(value),
+            Target::Value(value) => replace(value),
             Target::Version(_)
             | Target::CreateRevision(_)
             | Target::ModRevision(_)
@@ -119,8 +122,8 @@ fn hide_in_transaction(transaction: &mut Transaction) {
                 value,
                 lease: _,
                 previous: _,
-            }) => value.iter_mut().for_each(hide),
-            Operation::Transaction(inner) => hide_in_transaction(inner),
+            }) => value.iter_mut().for_each(replace),
+            Operation::Transaction(inner) => replace_in_transaction(inner, replace),
             Operation::Range(_)
             | Operation::Delete {
                 keys: _,

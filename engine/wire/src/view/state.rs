@@ -14,7 +14,7 @@ pub const SHOWN_ENTRIES: usize = 64;
 /// How many characters of a key or value are shown.
 pub const SHOWN_CHARS: usize = 48;
 /// The maximum length of a write's label.
-const LABEL_CHARS: usize = 24;
+pub(super) const LABEL_CHARS: usize = 24;
 /// In a log entry's label, a key longer than this is shortened to its last path segment, because
 /// long keys usually share a prefix.
 pub(super) const LABEL_KEY_BYTES: usize = 12;
@@ -207,6 +207,17 @@ impl EntryView {
             },
             _ => EntryView::from(entry),
         }
+    }
+
+    /// Its approximate memory.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let command_kind = self.command_kind.as_ref().map_or(0, |kind| kind.bytes());
+        let redacted = self.redacted.as_ref();
+        let redacted = redacted.map_or(0, |summary| {
+            size_of::<RedactedSummary>() + summary.text.len()
+        });
+        size_of::<EntryView>() + self.kind.len() + self.text.len() + command_kind + redacted
     }
 }
 
