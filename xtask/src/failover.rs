@@ -48,6 +48,7 @@ pub fn run(workspace: &Workspace, program: Option<&Path>) -> Result<()> {
         retry(|| request(port, &format!("PUT /v1/kv/{key}"), value))?;
     }
     let old_leader = retry(|| leader(port))?;
+    watch(port)?;
     // Let the writes settle, so that the recording starts with a quiet cluster.
     sleep(2 * MARGIN);
     let crashed_at = Instant::now();
@@ -75,6 +76,17 @@ pub fn run(workspace: &Workspace, program: Option<&Path>) -> Result<()> {
     recording["replay"] = json!({"subject": "fault", "age": age.as_micros()});
     fs::write(workspace.root.join(OUTPUT), format!("{recording}\n"))?;
     println!("{OUTPUT}");
+    Ok(())
+}
+
+/// Opens the event stream and discards it, because nodes record their heartbeats only for a viewer.
+fn watch(port: u16) -> Result<()> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+    stream.write_all(
+        b"GET /v1/observe HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: 1\r\n\r\n",
+    )?;
+    std::thread::spawn(move || std::io::copy(&mut stream, &mut std::io::sink()));
     Ok(())
 }
 

@@ -2,12 +2,15 @@
 //!
 //! Each node records its own history. The supervisor of `raftwerk play` records that of every node,
 //! because a node may have exited. The history holds significant events and periodic node states.
-//! Recording takes constant time, and nothing is serialized until it is requested. Each kind of
-//! item has its own ring buffer and byte limit, so frequent items never evict an election, a start
+//! Recording takes constant time, and nothing is formatted until it is requested (see `state`). Each
+//! kind of item has its own ring buffer and byte limit, so frequent items never evict an election, a start
 //! or a membership change. The rings share [`EVENT_HISTORY_BYTES`] per node. Messages and routine
 //! events have a separate limit (see `trace`).
 
+mod state;
 mod trace;
+
+pub use state::{StateRecord, restore_omitted};
 
 use crate::clock;
 use crate::limits::{EVENT_HISTORY_BYTES, HISTORY_WINDOW};
@@ -15,7 +18,7 @@ use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::{
     EventPriority, MAX_STATE_INTERVAL, RecordingItem, Window, is_election, priority,
 };
-use raftwerk_wire::view::{EntryView, EventView, NodeView, RedactedSummary};
+use raftwerk_wire::view::{EntryView, EventView, NodeView};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -69,8 +72,22 @@ struct Record {
     at: u64,
     /// The item's approximate size.
     bytes: usize,
-    /// A node's own reports are wrapped in `SupervisorEvent::Node`.
-    item: Arc<SupervisorEvent>,
+    item: HistoryItem,
+}
+
+/// A recorded item, which is cheap to clone.
+#[derive(Clone)]
+pub enum HistoryItem {
+    /// A node's reports are wrapped in `SupervisorEvent::Node`.
+    Event(Arc<SupervisorEvent>),
+    /// This node's own state.
+    State(Arc<StateRecord>),
+}
+
+impl From<Report> for HistoryItem {
+    fn from(report: Report) -> HistoryItem {
+        HistoryItem::Event(Arc::new(SupervisorEvent::Node(Box::new(report))))
+    }
 }
 
 impl EventHistory {
@@ -87,7 +104,7 @@ impl EventHistory {
 
     /// Records a report in the ring for its kind. A state that is not due yet is dropped.
     pub fn report(&mut self, now: u64, report: &Report) {
-        let to_item = || Arc::new(SupervisorEvent::Node(Box::new(report.clone())));
+        let to_item = || HistoryItem::from(report.clone());
         if matches!(&report.kind, ReportKind::Event(view) if is_election(&view.event.kind)) {
             // Treat the start of an election as a milestone, so that the node's state is recorded
             // soon: a replay in the web UI needs the logs from that moment. Later events of the
@@ -99,10 +116,7 @@ impl EventHistory {
         match &report.kind {
             // A view is a report of the node's state.
             ReportKind::View(view) if self.wants_state(now) => {
-                self.last_state = Some(now);
-                self.has_new_milestone = false;
-                self.recent_states.push(now, state_bytes(view), to_item());
-                self.thin_out_states(now);
+                self.push_state(now, state_bytes(view), to_item());
             }
             ReportKind::Event(event) => match priority(&event.event.kind) {
                 EventPriority::Milestone => {
@@ -126,10 +140,23 @@ impl EventHistory {
         }
     }
 
+    /// Records this node's own state.
+    pub fn record_state(&mut self, state: Arc<StateRecord>) {
+        self.push_state(state.clock, state.bytes(), HistoryItem::State(state));
+    }
+
+    fn push_state(&mut self, now: u64, bytes: usize, state: HistoryItem) {
+        self.last_state = Some(now);
+        self.has_new_milestone = false;
+        self.recent_states.push(now, bytes, state);
+        self.thin_out_states(now);
+    }
+
     /// Records an event that the supervisor of `raftwerk play` observed: a change of a node's
     /// process, or of the connection to it.
     pub fn record(&mut self, now: u64, item: SupervisorEvent) {
-        self.milestones.push(now, EVENT_BYTES, Arc::new(item));
+        let item = HistoryItem::Event(Arc::new(item));
+        self.milestones.push(now, EVENT_BYTES, item);
         self.milestones.evict(now, MILESTONE_BYTES);
     }
 
@@ -137,9 +164,8 @@ impl EventHistory {
     /// apart, and comparing logs from different seconds would suggest that entries were lost.
     pub fn before_fault(&mut self, reported_at: u64, report: &Report) {
         if let ReportKind::View(view) = &report.kind {
-            let item = SupervisorEvent::Node(Box::new(report.clone()));
-            self.faults
-                .push(reported_at, state_bytes(view), Arc::new(item));
+            let item = HistoryItem::from(report.clone());
+            self.faults.push(reported_at, state_bytes(view), item);
             self.faults.evict(reported_at, FAULT_STATE_BYTES);
         }
     }
@@ -164,7 +190,7 @@ impl EventHistory {
     /// routine events are numerous, so they are included only if the client asked for a time
     /// `window`. Items outside that window are returned too, and the caller must drop them.
     #[must_use]
-    pub fn select(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<SupervisorEvent>)> {
+    pub fn select(&self, now: u64, window: Option<Window>) -> Vec<(u64, HistoryItem)> {
         let mut items = self.items(now);
         if window.is_some() {
             items.extend(self.trace.records().map(|record| record.aged(now)));
@@ -172,7 +198,7 @@ impl EventHistory {
         items
     }
 
-    fn items(&self, now: u64) -> Vec<(u64, Arc<SupervisorEvent>)> {
+    fn items(&self, now: u64) -> Vec<(u64, HistoryItem)> {
         let rings = [
             &self.milestones,
             &self.details,
@@ -187,13 +213,13 @@ impl EventHistory {
 
 impl Record {
     /// The item with its age in microseconds.
-    fn aged(&self, now: u64) -> (u64, Arc<SupervisorEvent>) {
-        (now.saturating_sub(self.at), Arc::clone(&self.item))
+    fn aged(&self, now: u64) -> (u64, HistoryItem) {
+        (now.saturating_sub(self.at), self.item.clone())
     }
 }
 
 impl Ring {
-    fn push(&mut self, at: u64, bytes: usize, item: Arc<SupervisorEvent>) {
+    fn push(&mut self, at: u64, bytes: usize, item: HistoryItem) {
         self.bytes += bytes;
         self.items.push_back(Record { at, bytes, item });
     }
@@ -245,12 +271,16 @@ impl Timestamp {
     }
 }
 
-/// Converts `(age, item)` pairs to recording items, oldest first.
+/// Converts `(age, item)` pairs to recording items, oldest first. This formats the states, so call
+/// it on a background thread.
 #[must_use]
-pub fn sort_by_time(items: Vec<(u64, Arc<SupervisorEvent>)>) -> Vec<RecordingItem> {
+pub fn sort_by_time(items: Vec<(u64, HistoryItem)>) -> Vec<RecordingItem> {
     let owned = |(age, item)| RecordingItem {
         age,
-        item: Arc::unwrap_or_clone(item),
+        item: match item {
+            HistoryItem::Event(event) => Arc::unwrap_or_clone(event),
+            HistoryItem::State(state) => SupervisorEvent::Node(Box::new(state.report(None))),
+        },
     };
     let mut items: Vec<RecordingItem> = items.into_iter().map(owned).collect();
     items.sort_by_key(|item| std::cmp::Reverse(item.age));
@@ -262,7 +292,7 @@ const EVENT_BYTES: usize = size_of::<Record>() + size_of::<Report>() + size_of::
 
 /// The approximate size of a node state. The constant allows for its other heap data.
 fn state_bytes(view: &NodeView) -> usize {
-    let entries = view.log.entries.iter().map(entry_bytes);
+    let entries = view.log.entries.iter().map(EntryView::bytes);
     let keys = view.store.items.iter();
     let keys = keys.map(|item| size_of_val(item) + item.key.len() + item.value.len());
     size_of::<NodeView>()
@@ -270,15 +300,6 @@ fn state_bytes(view: &NodeView) -> usize {
         + entries.sum::<usize>()
         + keys.sum::<usize>()
         + 1_024
-}
-
-fn entry_bytes(entry: &EntryView) -> usize {
-    let command_kind = entry.command_kind.as_ref().map_or(0, |kind| kind.bytes());
-    let redacted = entry.redacted.as_ref();
-    let redacted = redacted.map_or(0, |summary| {
-        size_of::<RedactedSummary>() + summary.text.len()
-    });
-    size_of_val(entry) + entry.kind.len() + entry.text.len() + command_kind + redacted
 }
 
 #[cfg(test)]

@@ -7,15 +7,19 @@
 //! Items are produced only while there are subscribers, and briefly afterwards, so that a
 //! reconnecting subscriber sees no gap. For later subscribers, the node always records significant
 //! events (see `history`).
+//!
+//! A subscriber that displays nothing can ask for a thin stream. While all of them do, the node
+//! produces only the items that it records anyway, and compact states instead of views.
 
 use crate::clock;
-use crate::history::EventHistory;
+use crate::history::{EventHistory, HistoryItem, StateRecord};
 use crate::limits::{OBSERVE_BATCH, OBSERVE_LINGER, OBSERVE_RETAINED_ITEMS, OBSERVE_SUBSCRIBERS};
 use crate::metrics::Metrics;
 use parking_lot::Mutex;
-use raftwerk_core::Time;
-use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
+use raftwerk_core::{Entry, Time};
+use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::recording::Window;
+use raftwerk_wire::view::NodeView;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -33,8 +37,10 @@ pub struct Observer {
     /// The number of the newest item, announced once per loop iteration.
     head: watch::Sender<u64>,
     /// The latest report of the node's state. Each one replaces the previous one.
-    view: watch::Sender<Option<Arc<Report>>>,
+    view: watch::Sender<Option<LatestState>>,
     subscribers: AtomicU64,
+    /// The subscribers that have not asked for a thin stream.
+    viewers: AtomicU64,
     /// When the last subscriber left, in microseconds on the node's clock, or 0.
     last_unsubscribe: AtomicU64,
     /// See [`Observer::marker`].
@@ -46,6 +52,26 @@ struct Ring {
     items: VecDeque<Arc<Report>>,
     /// Number of the newest item.
     newest: u64,
+}
+
+/// For whom a replica produces reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// Only its own history.
+    Nobody,
+    /// Also subscribers that copy the history, such as the supervisor of `raftwerk play`.
+    Recorders,
+    /// At least one subscriber that wants every report.
+    Viewers,
+}
+
+/// The node's state, as it was last published.
+#[derive(Clone)]
+pub enum LatestState {
+    /// Formatted once for all of [`Audience::Viewers`].
+    View(Arc<Report>),
+    /// Not yet formatted, for [`Audience::Recorders`].
+    Record(Arc<StateRecord>),
 }
 
 /// The result of [`Observer::after`].
@@ -65,10 +91,11 @@ pub enum ItemsAfter {
 /// A subscription, which ends when this is dropped.
 pub struct Subscription {
     observer: Arc<Observer>,
-    /// Changes when there are new items.
+    is_thin: bool,
+    /// Changes when there are new items, or the marker rises.
     pub head: watch::Receiver<u64>,
     /// The newest view.
-    pub view: watch::Receiver<Option<Arc<Report>>>,
+    pub view: watch::Receiver<Option<LatestState>>,
 }
 
 impl Observer {
@@ -87,6 +114,7 @@ impl Observer {
             head: watch::Sender::new(0),
             view: watch::Sender::new(None),
             subscribers: AtomicU64::new(0),
+            viewers: AtomicU64::new(0),
             last_unsubscribe: AtomicU64::new(0),
             marker: AtomicU64::new(0),
             metrics,
@@ -116,26 +144,35 @@ impl Observer {
 
     /// Raises [`Observer::marker`].
     pub fn on_marker(&self, index: u64) {
-        self.marker.fetch_max(index, SeqCst);
+        if self.marker.fetch_max(index, SeqCst) < index {
+            // The supervisor redacts its own history, and must not wait for the next report.
+            self.head.send_modify(|_| {});
+        }
     }
 
-    /// Whether there are subscribers, or the last one left less than `OBSERVE_LINGER` ago and may
-    /// reconnect. Once that time has passed, this call also frees the buffered items.
+    /// The current audience. A subscriber that left less than `OBSERVE_LINGER` ago may reconnect, and
+    /// counts as a viewer. Once that time has passed, this call also frees the items that nobody reads.
     #[must_use]
-    pub fn is_observed(&self, now: Time) -> bool {
-        if self.subscribers.load(SeqCst) > 0 {
-            return true;
+    pub fn audience(&self, now: Time) -> Audience {
+        if self.viewers.load(SeqCst) > 0 {
+            return Audience::Viewers;
         }
         // This is 0 if nobody has subscribed yet, or if the items have already been freed.
         let last_unsubscribe = self.last_unsubscribe.load(SeqCst);
         let is_lingering =
             u128::from(now.since(Time(last_unsubscribe)).0) < OBSERVE_LINGER.as_micros();
-        if last_unsubscribe > 0 && !is_lingering {
+        if last_unsubscribe > 0 && is_lingering {
+            return Audience::Viewers;
+        }
+        if self.subscribers.load(SeqCst) > 0 {
+            return Audience::Recorders;
+        }
+        if last_unsubscribe > 0 {
             // No subscriber has reconnected, so free the items.
             self.last_unsubscribe.store(0, SeqCst);
             self.ring.lock().items = VecDeque::new();
         }
-        last_unsubscribe > 0 && is_lingering
+        Audience::Nobody
     }
 
     /// Adds an item to the stream, and returns its number. `kind` builds the item from that number.
@@ -178,16 +215,37 @@ impl Observer {
         self.records_history && self.history.lock().wants_state(now.0)
     }
 
+    /// A record of the node's current `view`, which has no log entries, and the `tail` of its log.
+    #[must_use]
+    pub fn state(
+        &self,
+        view: NodeView,
+        tail: &[Entry],
+        previous: Option<&StateRecord>,
+    ) -> StateRecord {
+        StateRecord::new((self.node, self.boot), clock::now().0, view, tail, previous)
+    }
+
+    /// Adds a state to the event history. Call this when [`Observer::wants_state`].
+    pub fn record_state(&self, state: Arc<StateRecord>) {
+        self.history.lock().record_state(state);
+    }
+
     /// The unordered items of the event history, each with its age in microseconds.
     #[must_use]
-    pub fn history(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<SupervisorEvent>)> {
+    pub fn history(&self, now: u64, window: Option<Window>) -> Vec<(u64, HistoryItem)> {
         self.history.lock().select(now, window)
     }
 
     /// Adds an item to the stream and wakes the subscribers, if there are any. This is for callers
     /// outside the event loop, which cannot rely on the loop's next [`Observer::announce`].
     pub fn push_now(&self, kind: ReportKind) {
-        if self.is_observed(clock::now()) {
+        let is_wanted = match self.audience(clock::now()) {
+            Audience::Nobody => false,
+            Audience::Recorders => !matches!(kind, ReportKind::Dropped { .. }),
+            Audience::Viewers => true,
+        };
+        if is_wanted {
             self.push(|_| kind);
             self.announce();
         }
@@ -200,10 +258,9 @@ impl Observer {
             .send_if_modified(|head| std::mem::replace(head, newest) != newest);
     }
 
-    /// Publishes a report of the node's state. Subscribers that were busy see only the newest.
-    pub fn publish_view(&self, view: ReportKind) {
-        self.view
-            .send_replace(Some(Arc::new(self.unnumbered_report(view))));
+    /// Publishes the node's state. Subscribers that were busy see only the newest.
+    pub fn publish_state(&self, state: LatestState) {
+        self.view.send_replace(Some(state));
     }
 
     /// Wraps an item with this node's ID, boot ID and clock.
@@ -261,17 +318,31 @@ impl Observer {
     #[must_use]
     pub fn subscribe(self: &Arc<Self>) -> Option<Subscription> {
         let count = self.subscribers.fetch_add(1, SeqCst) + 1;
+        self.viewers.fetch_add(1, SeqCst);
         self.metrics.observers.set(count);
         let observer = Arc::clone(self);
         let head = self.head.subscribe();
         let view = self.view.subscribe();
         let subscription = Subscription {
             observer,
+            is_thin: false,
             head,
             view,
         };
         // Above the limit, dropping the subscription undoes the increment.
         (count <= OBSERVE_SUBSCRIBERS as u64).then_some(subscription)
+    }
+}
+
+impl Subscription {
+    /// Switches between the thin and the full stream.
+    pub fn set_thin(&mut self, is_thin: bool) {
+        if is_thin && !self.is_thin {
+            self.observer.viewers.fetch_sub(1, SeqCst);
+        } else if !is_thin && self.is_thin {
+            self.observer.viewers.fetch_add(1, SeqCst);
+        }
+        self.is_thin = is_thin;
     }
 }
 
@@ -284,12 +355,16 @@ impl Drop for Subscription {
             .store(clock::now().0.max(1), SeqCst);
         let before = observer.subscribers.fetch_sub(1, SeqCst);
         observer.metrics.observers.set(before - 1);
+        if !self.is_thin {
+            observer.viewers.fetch_sub(1, SeqCst);
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_core::Span;
 
     const NODE: u64 = 1;
     const BOOT: u64 = 9;
@@ -326,21 +401,49 @@ mod tests {
     #[test]
     fn stays_observed_briefly_after_the_last_subscriber() {
         let observer = Arc::new(Observer::new(NODE, BOOT, Arc::default()));
-        assert!(!observer.is_observed(clock::now()));
+        assert_eq!(observer.audience(clock::now()), Audience::Nobody);
         let subscriptions: Vec<_> = (0..OBSERVE_SUBSCRIBERS)
             .map(|_| observer.subscribe().expect("below the subscriber limit"))
             .collect();
         assert!(observer.subscribe().is_none());
-        assert!(observer.is_observed(clock::now()));
+        assert_eq!(observer.audience(clock::now()), Audience::Viewers);
         drop(subscriptions);
         // This subscription is dropped at once, which starts the linger time.
         assert!(observer.subscribe().is_some());
         let now = clock::now();
         observer.push(item);
-        assert!(observer.is_observed(now));
+        assert_eq!(observer.audience(now), Audience::Viewers);
         assert!(matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1));
         // Eleven seconds later, `OBSERVE_LINGER` has passed, so the items are freed.
-        assert!(!observer.is_observed(now + raftwerk_core::Span(11_000_000)));
+        assert_eq!(observer.audience(now + Span(11_000_000)), Audience::Nobody);
         assert_eq!(observer.after(0), ItemsAfter::Gap { from: 1, to: 1 });
+    }
+
+    #[test]
+    fn thin_subscriber_is_no_viewer_and_keeps_its_items() {
+        let observer = Arc::new(Observer::new(NODE, BOOT, Arc::default()));
+        let mut recorder = observer.subscribe().unwrap();
+        recorder.set_thin(true);
+        assert_eq!(observer.audience(clock::now()), Audience::Recorders);
+        observer.push_now(item(1));
+        observer.push_now(ReportKind::Dropped {
+            serial: 1,
+            to: 2,
+            reason: String::new(),
+        });
+        assert_eq!(observer.newest(), 1);
+        observer.on_marker(5);
+        recorder.head.mark_unchanged();
+        observer.on_marker(6);
+        assert!(recorder.head.has_changed().unwrap());
+
+        // A viewer comes and goes.
+        drop(observer.subscribe());
+        assert_eq!(observer.audience(clock::now()), Audience::Viewers);
+        let later = clock::now() + Span(11_000_000);
+        assert_eq!(observer.audience(later), Audience::Recorders);
+        assert!(matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1));
+        recorder.set_thin(false);
+        assert_eq!(observer.audience(later), Audience::Viewers);
     }
 }

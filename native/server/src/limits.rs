@@ -1,5 +1,6 @@
 //! Limits and timeouts for the event loop, startup, shutdown and logging.
 
+use raftwerk_core::Span;
 use std::time::Duration;
 
 /// Routine events and messages that an observed node reports per half second. Load can produce
@@ -10,7 +11,13 @@ pub const OBSERVE_ROUTINE: u64 = 1_000;
 pub const OBSERVE_SAMPLE: u64 = 100;
 
 /// The interval between views on the observe stream.
-pub const OBSERVE_VIEW_INTERVAL: Duration = Duration::from_millis(50);
+pub const OBSERVE_VIEW_INTERVAL: Span = Span::millis(50);
+
+/// The longer interval on a busy node, and on a thin stream during a series of writes.
+pub const OBSERVE_SLOW_INTERVAL: Span = Span::millis(200);
+
+/// A thin stream repeats an unchanged state at this interval. The web UI labels an older one as stale.
+pub const OBSERVE_IDLE_INTERVAL: Span = Span::millis(1_000);
 
 /// The keys or history entries that one loop iteration's commands may touch. This takes tens of
 /// milliseconds if they are scattered among millions.

@@ -1,6 +1,7 @@
 //! Publishes what the event loop does: events with their causes, messages, views.
 //!
-//! Without subscribers, only significant events are recorded (see `raftwerk_channels::history`).
+//! Without viewers, only significant events and compact states are recorded (see
+//! `raftwerk_channels::history`), and the subscribers of a thin stream get no more than those.
 //! Causes are linked as far as this node knows them: the events of one input form a chain, and a
 //! report from the disk or the state machine is linked to the last event before that write or
 //! apply. A message's cause is on another node, and is identified by the serial and boot ID in
@@ -9,15 +10,16 @@
 //! A busy node samples its routine events and messages (`sampler`), and reports all others. A
 //! message that its sender omits has serial 0, so that its receiver omits it too. An omitted event
 //! still uses up an ID, which reveals the gap. Nothing is omitted around an election, even without
-//! subscribers, so that it can be replayed.
+//! viewers, so that it can be replayed.
 
 mod sampler;
 
-use crate::limits::OBSERVE_VIEW_INTERVAL;
-use raftwerk_channels::observe::Observer;
+use crate::limits::{OBSERVE_IDLE_INTERVAL, OBSERVE_SLOW_INTERVAL, OBSERVE_VIEW_INTERVAL};
+use raftwerk_channels::history::StateRecord;
+use raftwerk_channels::observe::{Audience, LatestState, Observer};
 use raftwerk_channels::redaction::MarkerSearch;
-use raftwerk_core::trace::{Cause, Event};
-use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
+use raftwerk_core::trace::{Cause, Event, Role};
+use raftwerk_core::{Body, Index, LogId, Message, NodeId, Raft, Span, Term, Time, WriteSeq};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::Frame;
 use raftwerk_wire::observe::ReportKind;
@@ -38,8 +40,8 @@ const OMITTED_SERIAL: u64 = 0;
 /// web UI.
 pub struct Publisher {
     observer: Arc<Observer>,
-    /// Whether the node had subscribers at the start of this iteration.
-    has_subscribers: bool,
+    /// The audience at the start of this iteration.
+    audience: Audience,
     sampler: Sampler,
     markers: MarkerSearch,
     /// The boot event and its ID, until the first subscriber gets it.
@@ -56,11 +58,38 @@ pub struct Publisher {
     /// The last index of each batch of entries that is being applied, with the ID of the event that
     /// caused the batch.
     apply_causes: VecDeque<(Index, u64)>,
-    /// Whether the state may have changed since the last published view.
-    is_view_outdated: bool,
+    /// How long after the last published state the next one is due, if there is anything to publish.
+    view_delay: Option<Span>,
     last_view_at: Time,
+    /// The last published state, in brief.
+    published: Option<Summary>,
+    /// The latest record, whose log entries the next one reuses.
+    last_state: Option<Arc<StateRecord>>,
     /// Why this node is not admitted to the cluster, if it is not.
     admission_error: Option<String>,
+}
+
+/// The parts of a state whose changes a thin stream reports without waiting for its next sample.
+#[derive(Clone, Copy, PartialEq)]
+struct Summary {
+    /// The supervisor routes requests by this.
+    leadership: (Role, Term, Option<NodeId>),
+    /// A killed node's recording ends with its last entry, commitIndex and lastApplied.
+    last: LogId,
+    commit: Index,
+    applied: Index,
+}
+
+impl Summary {
+    fn of(raft: &Raft) -> Summary {
+        let view = raft.view();
+        Summary {
+            leadership: (view.role(), view.term(), view.leader()),
+            last: view.last(),
+            commit: view.commit(),
+            applied: view.applied(),
+        }
+    }
 }
 
 impl Publisher {
@@ -69,7 +98,7 @@ impl Publisher {
     pub fn new(observer: Arc<Observer>) -> Publisher {
         Publisher {
             observer,
-            has_subscribers: false,
+            audience: Audience::Nobody,
             sampler: Sampler::default(),
             markers: MarkerSearch::default(),
             boot_event: None,
@@ -78,8 +107,10 @@ impl Publisher {
             last_input: None,
             write_causes: VecDeque::new(),
             apply_causes: VecDeque::new(),
-            is_view_outdated: false,
+            view_delay: None,
             last_view_at: Time(0),
+            published: None,
+            last_state: None,
             admission_error: None,
         }
     }
@@ -99,58 +130,97 @@ impl Publisher {
         }
     }
 
-    /// Starts or stops publishing, depending on whether there are subscribers.
+    /// Starts or stops publishing, depending on the audience.
     pub fn start_iteration(&mut self, now: Time) {
         self.sampler.advance(now);
-        let has_subscribers = self.observer.is_observed(now);
-        if has_subscribers != self.has_subscribers {
-            self.has_subscribers = has_subscribers;
-            // Causes are tracked only while there are subscribers, so these would be incomplete.
+        let audience = self.observer.audience(now);
+        if audience != self.audience {
+            self.audience = audience;
+            // Causes are tracked only while there are viewers, so these would be incomplete.
             self.write_causes.clear();
             self.apply_causes.clear();
-            if has_subscribers && let Some((id, boot_event)) = self.boot_event.take() {
+            self.view_delay = None;
+            if let Some((id, boot_event)) = self.boot_event.take() {
                 let cause = None;
                 self.observer.push(event_report(id, cause, boot_event));
             }
         }
     }
 
-    /// Takes a view (a copy of the node's state) for the event history and for the subscribers,
-    /// whenever their next one is due. Then wakes the subscribers.
+    fn has_viewers(&self) -> bool {
+        self.audience == Audience::Viewers
+    }
+
+    /// Copies the node's state for the event history and for the subscribers, whenever their next
+    /// one is due. Then wakes the subscribers.
     pub fn end_iteration(&mut self, raft: &Raft, store: &Store, now: Time) {
         let in_log = self.markers.in_log(raft);
         if let Some(index) = in_log.max(self.markers.in_snapshot(store)) {
             self.observer.on_marker(index);
         }
         if self.observer.wants_state(now) {
-            let view = Box::new(self.view(raft, store, now));
-            self.observer.record(ReportKind::View(view));
+            let state = self.state(raft, store, now);
+            self.observer.record_state(state);
         }
-        if !self.has_subscribers {
+        if self.audience == Audience::Nobody {
             return;
         }
-        // Any iteration may have changed the state. If it is too early for another view, the event
-        // loop runs this replica again at `view_due`.
-        self.is_view_outdated = true;
+        // If it is too early for another state, the event loop runs this replica again at
+        // `view_due`.
+        let summary = Summary::of(raft);
+        self.view_delay = self.delay_for(summary, now);
         if now >= self.view_due() {
-            self.is_view_outdated = false;
+            self.view_delay = None;
             self.last_view_at = now;
-            self.observer
-                .publish_view(ReportKind::View(Box::new(self.view(raft, store, now))));
+            self.published = Some(summary);
+            let state = if self.has_viewers() {
+                let view = ReportKind::View(Box::new(self.view(raft, store, now)));
+                LatestState::View(Arc::new(self.observer.unnumbered_report(view)))
+            } else {
+                LatestState::Record(self.state(raft, store, now))
+            };
+            self.observer.publish_state(state);
         }
         self.observer.announce();
     }
 
-    /// When the next view is to be published.
+    /// How long after the last published state to publish the `current` one, if at all.
+    fn delay_for(&self, current: Summary, now: Time) -> Option<Span> {
+        let Some(published) = self.published.filter(|_| !self.has_viewers()) else {
+            // Viewers see everything, so any iteration may have changed their state.
+            return Some(match self.sampler.busy {
+                true => OBSERVE_SLOW_INTERVAL,
+                false => OBSERVE_VIEW_INTERVAL,
+            });
+        };
+        if current == published {
+            let is_old = now.since(self.last_view_at) >= OBSERVE_IDLE_INTERVAL;
+            return is_old.then_some(OBSERVE_VIEW_INTERVAL);
+        }
+        // Report a new leader or a single write promptly, and collect a series of writes.
+        let is_series = current.last.index.0 > published.last.index.0 + 1;
+        Some(
+            match is_series && current.leadership == published.leadership {
+                true => OBSERVE_SLOW_INTERVAL,
+                false => OBSERVE_VIEW_INTERVAL,
+            },
+        )
+    }
+
+    /// When the next state is to be published.
     #[must_use]
     pub fn view_due(&self) -> Time {
-        if !self.has_subscribers || !self.is_view_outdated {
-            return Time::NEVER;
-        }
-        let interval = u64::try_from(OBSERVE_VIEW_INTERVAL.as_micros()).unwrap_or(u64::MAX);
-        // A busy node publishes views less often.
-        let slowdown = if self.sampler.busy { 4 } else { 1 };
-        self.last_view_at + Span(slowdown * interval)
+        self.view_delay
+            .map_or(Time::NEVER, |delay| self.last_view_at + delay)
+    }
+
+    /// The whole state of the node, without describing its log entries.
+    fn state(&mut self, raft: &Raft, store: &Store, now: Time) -> Arc<StateRecord> {
+        let mut view = NodeView::of(raft, store, now.0, /* shown_entries */ 0);
+        view.exclusion.clone_from(&self.admission_error);
+        let tail = raft.view().tail(SHOWN_ENTRIES);
+        let state = self.observer.state(view, &tail, self.last_state.as_deref());
+        Arc::clone(self.last_state.insert(Arc::new(state)))
     }
 
     /// The whole state of the node.
@@ -190,7 +260,7 @@ impl Publisher {
         }
         self.last_event_id += 1;
         if priority(&event.kind) == EventPriority::Routine
-            && !self.sampler.should_record(self.has_subscribers)
+            && !self.sampler.should_record(self.has_viewers())
         {
             // The next event must not name this omitted one as its cause.
             self.last_input = None;
@@ -211,7 +281,7 @@ impl Publisher {
     /// Adds a report to the event history, and publishes it if there are subscribers.
     /// `build_report` receives the report's number in the subscribers' stream.
     fn record(&self, build_report: impl FnOnce(u64) -> ReportKind) {
-        if self.has_subscribers {
+        if self.audience != Audience::Nobody {
             self.observer.push_and_record(build_report);
         } else {
             let not_in_stream = 0;
@@ -236,9 +306,9 @@ impl Publisher {
         }
     }
 
-    /// Whether there is a latest event, and subscribers still get routine events in this period.
+    /// Whether there is a latest event, and viewers still get routine events in this period.
     fn is_tracking_causes(&self) -> bool {
-        self.has_subscribers && self.sampler.has_capacity() && self.last_event_id > 0
+        self.has_viewers() && self.sampler.has_capacity() && self.last_event_id > 0
     }
 
     /// Remembers the latest event as the cause of a write that was just passed to the disk.
@@ -260,21 +330,21 @@ impl Publisher {
     /// Returns a serial number to send with the message. The receiving node records the same
     /// number, so that a viewer can match the two records.
     pub fn on_send(&mut self, message: &Message) -> u64 {
-        // With subscribers, routine messages (appends and reads) are sampled, and all others are
-        // recorded. Without subscribers, the sample holds only the messages around an election.
-        let is_in_sample = self.sampler.should_record(self.has_subscribers);
-        let is_recorded = is_in_sample || (self.has_subscribers && !is_routine(&message.body));
+        // With viewers, routine messages (appends and reads) are sampled, and all others are
+        // recorded. Without viewers, the sample holds only the messages around an election.
+        let is_in_sample = self.sampler.should_record(self.has_viewers());
+        let is_recorded = is_in_sample || (self.has_viewers() && !is_routine(&message.body));
         // `OMITTED_SERIAL` tells the receiver not to record the message either. A node without
-        // subscribers never sends that value, because the receiver's subscribers need the message.
-        if self.has_subscribers && !is_recorded {
+        // viewers never sends that value, because the receiver's viewers need the message.
+        if self.has_viewers() && !is_recorded {
             return OMITTED_SERIAL;
         }
         self.last_serial += 1;
         let serial = self.last_serial;
         let to = message.to.0;
         if is_recorded {
-            // Only subscribers get the message's field list. A later replay needs just an outline.
-            let content = if self.has_subscribers {
+            // Only viewers get the message's field list. A later replay needs just an outline.
+            let content = if self.has_viewers() {
                 MessageView::from(message).with_redacted_fields(message)
             } else {
                 MessageView::outline(message)
@@ -295,11 +365,11 @@ impl Publisher {
         if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
             self.sampler.on_election();
         }
-        // The sender has already sampled its messages, so a node with subscribers records all that
-        // were kept. A node without subscribers records only those around an election.
+        // The sender has already sampled its messages, so a node with viewers records all that
+        // were kept. A node without viewers records only those around an election.
         let is_kept_by_sender = frame.serial != OMITTED_SERIAL;
         if is_kept_by_sender
-            && (self.has_subscribers || self.sampler.should_record(self.has_subscribers))
+            && (self.has_viewers() || self.sampler.should_record(self.has_viewers()))
         {
             let serial = frame.serial;
             let from = frame.message.from.0;

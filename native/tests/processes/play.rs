@@ -10,5 +10,6 @@ mod permissions;
 #[expect(dead_code, reason = "the supervisor serves no etcd methods")]
 mod routes;
 mod supervisor;
+mod unwatched;
 mod waits;
 mod watch;

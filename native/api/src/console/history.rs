@@ -22,7 +22,6 @@ use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::observe::SupervisorEvent;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::recording::{ClusterRecording, RecordingItem, VERSION, Window};
 use std::sync::Arc;
@@ -52,8 +51,8 @@ pub(crate) async fn history_handler(
         join(collecting, super::observe::opening_reports(&main, &console)).await;
     // Each item is paired with its age. A recording ends with the current state, whose age is 0.
     for kind in current_state {
-        let report = Box::new(main.local().observer.unnumbered_report(kind));
-        local_items.push((0, Arc::new(SupervisorEvent::Node(report))));
+        let report = main.local().observer.unnumbered_report(kind);
+        local_items.push((0, report.into()));
     }
     let mut items = Vec::from_iter(recordings.into_iter().flat_map(|recording| recording.items));
     let cluster = main.node.cluster.clone();

@@ -5,7 +5,8 @@
 //! behind is disconnected with a reason, and may resume from its last number.
 //!
 //! `?node=N` selects another node's stream (see `relay`). `?range=NAME` selects a range, and all
-//! IDs, including N, are then replica IDs. A subscriber may request batches (see `subscriber`).
+//! IDs, including N, are then replica IDs. A subscriber may request batches or a thin
+//! stream (see `subscriber`).
 
 use super::relay::{Position, relay};
 use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
@@ -22,8 +23,9 @@ use axum::body::Body;
 use axum::extract::{Extension, RawQuery, State};
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_channels::clock;
+use raftwerk_channels::history::StateRecord;
 use raftwerk_channels::inbox::PriorityEvent;
-use raftwerk_channels::observe::{ItemsAfter, Observer};
+use raftwerk_channels::observe::{ItemsAfter, LatestState, Observer};
 use raftwerk_channels::redaction::redact;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
@@ -163,20 +165,33 @@ async fn stream(
         position = last;
     }
     subscription.view.mark_unchanged();
+    // The last state that was sent, if the next one may omit what that one had.
+    let mut known: Option<Arc<StateRecord>> = None;
     loop {
+        feed_access(&mut subscriber, access).await?;
         position = send_after(&mut subscriber, access, observer, position).await?;
         tokio::select! {
             // There is a new item, which the next iteration sends.
             changed = subscription.head.changed() => changed.map_err(|_| NO_CLOSE_REASON)?,
             changed = subscription.view.changed() => {
                 changed.map_err(|_| NO_CLOSE_REASON)?;
-                let view = subscription.view.borrow_and_update().clone();
-                if let Some(view) = view {
-                    feed(&mut subscriber, access, &view).await?;
+                let latest = subscription.view.borrow_and_update().clone();
+                let previous = known.take().filter(|_| subscriber.is_thin());
+                match latest {
+                    Some(LatestState::View(view)) => feed(&mut subscriber, access, &view).await?,
+                    Some(LatestState::Record(state)) => {
+                        let report = state.report(previous.as_deref());
+                        feed(&mut subscriber, access, &report).await?;
+                        known = Some(state);
+                    }
+                    None => {}
                 }
             }
-            Ok(()) = settings_changes.changed() => feed_access(&mut subscriber, access).await?,
-            received = subscriber.listen() => received?,
+            Ok(()) = settings_changes.changed() => {}
+            received = subscriber.listen() => {
+                received?;
+                subscription.set_thin(subscriber.is_thin());
+            }
         }
     }
 }

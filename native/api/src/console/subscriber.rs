@@ -3,6 +3,8 @@
 //! By default, every item is sent immediately as its own message. After the subscriber sends the
 //! text `next`, it gets one batch per `next` (see `batch`). The web UI does this, so nothing queues
 //! up in transit however slow the browser or busy the cluster is.
+//!
+//! The supervisor sends [`THIN`] to a node while it has no viewers, and [`FULL`] while it has some.
 
 mod batch;
 
@@ -17,6 +19,11 @@ use raftwerk_net::pace::{Shortage, unless_stalled};
 use raftwerk_net::rejections::Limit;
 use std::time::Duration;
 use tokio::time::sleep;
+
+/// Requests the thin stream (see [`raftwerk_channels::observe`]). Releases up to 0.10.0 ignore it.
+pub const THIN: &str = "thin";
+/// Requests the full stream, which is the default.
+pub const FULL: &str = "full";
 
 /// Records that a subscriber was rejected, so that stalled ones make way for its next attempt.
 pub fn report_too_many(shortage: &Shortage) {
@@ -40,6 +47,7 @@ pub struct Subscriber<'a> {
     shortage: &'a Shortage,
     /// The pending batch, if the subscriber has requested batching.
     batch: Option<SubscriberBatch>,
+    has_requested_thin: bool,
 }
 
 impl<'a> Subscriber<'a> {
@@ -49,7 +57,13 @@ impl<'a> Subscriber<'a> {
             socket,
             shortage,
             batch: None,
+            has_requested_thin: false,
         }
+    }
+
+    /// Whether to send the thin stream. Its states build on each other, and a batch would skip some.
+    pub(crate) fn is_thin(&self) -> bool {
+        self.has_requested_thin && self.batch.is_none()
     }
 
     /// Queues an item. Call [`Subscriber::flush`] after one or more items.
@@ -104,6 +118,9 @@ impl<'a> Subscriber<'a> {
             // `next` requests a batch. The first such request also turns batching on.
             Some(Ok(Message::Text(text))) if text.as_str() == "next" => {
                 self.batch.get_or_insert_default().request(clock::now().0);
+            }
+            Some(Ok(Message::Text(text))) if [THIN, FULL].contains(&text.as_str()) => {
+                self.has_requested_thin = text.as_str() == THIN;
             }
             // The library answers pings.
             Some(Ok(_)) => {}

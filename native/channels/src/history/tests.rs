@@ -2,9 +2,10 @@
 
 use super::*;
 use raftwerk_core::trace::{Cause, Event, Kind};
-use raftwerk_core::{Span, Term, Time};
+use raftwerk_core::{Entry, EntryBody, LogId, Span, Term, Time};
+use raftwerk_kv::{Command, Request};
 use raftwerk_wire::ids::ReplicaId;
-use raftwerk_wire::view::{ItemView, SHOWN_CHARS, SHOWN_KEYS};
+use raftwerk_wire::view::{ItemView, RedactedSummary, SHOWN_CHARS, SHOWN_ENTRIES, SHOWN_KEYS};
 
 const SECOND: u64 = 1_000_000;
 
@@ -177,4 +178,82 @@ fn keeps_last_item_before_the_window() {
     let ages: Vec<u64> = items.iter().map(|item| item.age).collect();
     assert_eq!(ages, [HISTORY_WINDOW + 8 * SECOND, 0]);
     assert_eq!(items[0].item, stream(false));
+}
+
+/// A put of a 1,000-byte value, whose key is nearly too long for a clipped preview.
+fn put(term: u64, index: u64) -> Entry {
+    let command = Command::put(format!("{index:<130}"), format!("{term:<1000}"));
+    Entry {
+        id: LogId::new(term, index),
+        body: EntryBody::Command(Request::from(command).encode().into()),
+    }
+}
+
+/// A node's own record of a state with as many long keys as a view shows.
+fn record(now: u64, log: &[Entry], applied: u64, previous: Option<&StateRecord>) -> StateRecord {
+    let mut view = view_of(state(now));
+    view.log.entries.clear();
+    view.log.last = log.last().unwrap().id.index.0;
+    view.store.keys = SHOWN_KEYS;
+    view.applied = applied;
+    let tail = &log[log.len().saturating_sub(SHOWN_ENTRIES)..];
+    StateRecord::new((1, 7), now, view, tail, previous)
+}
+
+fn view_of(report: Report) -> NodeView {
+    match report.kind {
+        ReportKind::View(view) => *view,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn own_states_cover_ten_minutes_within_the_budget() {
+    let mut history = EventHistory::default();
+    let log = Vec::from_iter((1..=64).map(|index| put(1, index)));
+    let end = 2 * HISTORY_WINDOW;
+    let mut previous: Option<Arc<StateRecord>> = None;
+    for now in (0..=end).step_by(STATE_INTERVAL as usize) {
+        let state = Arc::new(record(now, &log, 64, previous.as_deref()));
+        history.record_state(Arc::clone(&state));
+        previous = Some(state);
+    }
+    let bytes = history.recent_states.bytes + history.older_states.bytes;
+    assert!(bytes <= RECENT_STATE_BYTES + OLDER_STATE_BYTES, "{bytes}");
+    let items = sort_by_time(history.items(end));
+    let ages = Vec::from_iter(items.iter().map(|item| item.age));
+    assert!(ages[0] >= HISTORY_WINDOW, "{ages:?}");
+    assert!(ages.is_sorted_by(|older, newer| older - newer <= MAX_STATE_INTERVAL));
+    let oldest = serde_json::to_string(&items[0]).unwrap();
+    assert_eq!(oldest.matches("put ").count(), 2 * SHOWN_ENTRIES);
+}
+
+#[test]
+fn thin_stream_describes_each_entry_once() {
+    let mut log = Vec::from_iter((1..=100).map(|index| put(1, index)));
+    let mut known = record(0, &log, 90, None);
+    let mut received = view_of(known.report(None));
+    // Sends the next state, and returns the number of its entries and keys.
+    let mut send = |log: &[Entry], applied| {
+        let state = record(0, log, applied, Some(&known));
+        let mut view = view_of(state.report(Some(&known)));
+        let sent = (view.log.entries.len(), view.store.items.len());
+        restore_omitted(&mut view, &received);
+        assert_eq!(view, view_of(record(0, log, applied, None).report(None)));
+        known = state;
+        received = view;
+        sent
+    };
+    assert_eq!(send(&log, 90), (0, 0));
+    log.extend([put(1, 101), put(1, 102)]);
+    assert_eq!(send(&log, 90), (2, 0));
+    assert_eq!(send(&log, 91), (0, SHOWN_KEYS));
+    // A new leader replaces the last entry.
+    log[101] = put(2, 102);
+    assert_eq!(send(&log, 91), (1, 0));
+    // A shorter log shows earlier entries again.
+    log.truncate(95);
+    assert_eq!(send(&log, 91), (SHOWN_ENTRIES, 0));
+    log.extend((96..300).map(|index| put(3, index)));
+    assert_eq!(send(&log, 91), (SHOWN_ENTRIES, 0));
 }

@@ -7,8 +7,7 @@
 use super::{EVENT_BYTES, Record, Ring};
 use crate::limits::{ELECTION_ITEMS, TRACE_BYTES};
 use raftwerk_core::trace::Kind;
-use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
-use std::sync::Arc;
+use raftwerk_wire::observe::{Report, ReportKind};
 
 /// How much traffic from before an election is retained with it, in microseconds.
 const LEAD_IN: u64 = 1_500_000;
@@ -55,7 +54,7 @@ impl Trace {
     }
 
     pub fn record(&mut self, now: u64, report: &Report) {
-        let mut report = Box::new(report.clone());
+        let mut report = report.clone();
         // Drop the message's detail fields. They quote keys and values, so a record would no longer
         // have a bounded size.
         if let ReportKind::Sent { content, .. } = &mut report.kind {
@@ -82,7 +81,7 @@ impl Trace {
         } else {
             &mut self.recent
         };
-        ring.push(now, EVENT_BYTES, Arc::new(SupervisorEvent::Node(report)));
+        ring.push(now, EVENT_BYTES, report.into());
         ring.evict(now, RING_BYTES);
     }
 

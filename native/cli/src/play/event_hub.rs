@@ -15,7 +15,9 @@ use raftwerk_api::console::history::{encode, parse_window, respond};
 use raftwerk_api::console::subscriber::Class;
 use raftwerk_api::console::supervisor_gate::SupervisorGate;
 use raftwerk_channels::clock;
-use raftwerk_channels::history::{EventHistory, Timestamp, sort_by_time};
+use raftwerk_channels::history::{
+    EventHistory, HistoryItem, Timestamp, restore_omitted, sort_by_time,
+};
 use raftwerk_channels::leadership::{Leadership, LeadershipReceiver};
 use raftwerk_channels::redaction::redact;
 use raftwerk_core::trace::Role;
@@ -47,7 +49,22 @@ pub struct EventHub {
     /// The history of process state changes.
     history: Mutex<EventHistory>,
     subscribers: broadcast::Sender<Item>,
+    /// The number of clients.
+    viewers: watch::Sender<usize>,
     leader: watch::Sender<Leadership>,
+}
+
+/// A client's subscription. The nodes report in full until the last one is dropped.
+pub struct Viewer {
+    /// The events that follow the initial state.
+    pub events: broadcast::Receiver<Item>,
+    viewers: watch::Sender<usize>,
+}
+
+impl Drop for Viewer {
+    fn drop(&mut self) {
+        self.viewers.send_modify(|count| *count -= 1);
+    }
 }
 
 /// A node's latest reports.
@@ -90,6 +107,7 @@ impl EventHub {
             records: Mutex::default(),
             history: Mutex::default(),
             subscribers,
+            viewers: watch::Sender::default(),
             leader: watch::Sender::default(),
         })
     }
@@ -102,9 +120,13 @@ impl EventHub {
 
     /// Returns the current state for a new client, and a receiver for later events.
     #[must_use]
-    pub fn subscribe(&self) -> (Vec<Item>, broadcast::Receiver<Item>) {
+    pub fn subscribe(&self) -> (Vec<Item>, Viewer) {
         let records = self.lock();
-        let receiver = self.subscribers.subscribe();
+        self.viewers.send_modify(|count| *count += 1);
+        let viewer = Viewer {
+            events: self.subscribers.subscribe(),
+            viewers: self.viewers.clone(),
+        };
         let mut initial_items = vec![to_item(&self.processes())];
         for (&node, record) in records.iter() {
             let connected = record.connected;
@@ -119,7 +141,13 @@ impl EventHub {
                 initial_items.push(to_item(&SupervisorEvent::Cached { age_ms, report }));
             }
         }
-        (initial_items, receiver)
+        (initial_items, viewer)
+    }
+
+    /// Subscribes to the number of clients.
+    #[must_use]
+    pub fn viewers(&self) -> watch::Receiver<usize> {
+        self.viewers.subscribe()
     }
 
     /// Broadcasts which node processes are running, frozen or down, and adds that to the history.
@@ -154,8 +182,8 @@ impl EventHub {
         }
     }
 
-    /// Records a node's report and broadcasts it unchanged.
-    pub fn relay(&self, report: Report) {
+    /// Records a node's report and broadcasts it, with whatever a thin stream has omitted.
+    pub fn relay(&self, mut report: Report) {
         let mut records = self.lock();
         let record = records.entry(report.node).or_default();
         // The node has restarted, so its cached reports are obsolete. Its history stays.
@@ -166,6 +194,12 @@ impl EventHub {
                 history: std::mem::take(&mut record.history),
                 ..NodeRecord::default()
             };
+        }
+        if let ReportKind::View(view) = &mut report.kind
+            && let Some(cached) = &record.view
+            && let ReportKind::View(previous) = &cached.report.kind
+        {
+            restore_omitted(view, previous);
         }
         record.last_number = record.last_number.max(report.number);
         // The nodes share this machine's clock, so a report keeps its exact time however late it arrives.
@@ -243,7 +277,7 @@ impl EventHub {
         &self,
         now: u64,
         window: Option<Window>,
-    ) -> (String, Vec<(u64, Arc<SupervisorEvent>)>) {
+    ) -> (String, Vec<(u64, HistoryItem)>) {
         let records = self.lock();
         let mut cluster_id = String::new();
         // Start with the crashes, freezes and restarts, and add the history of each node.
@@ -255,8 +289,7 @@ impl EventHub {
                 if let ReportKind::Hello { cluster: id, .. } = &cached.report.kind {
                     cluster_id.clone_from(id);
                 }
-                let event = SupervisorEvent::Node(Box::new(cached.report.clone()));
-                items.push((cached.age_micros(), Arc::new(event)));
+                items.push((cached.age_micros(), cached.report.clone().into()));
             }
         }
         (cluster_id, items)

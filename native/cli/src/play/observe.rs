@@ -109,7 +109,7 @@ async fn serve(
     caller: &Caller,
     mut subscriber: Subscriber<'_>,
 ) -> Result<(), CloseReason> {
-    let (backlog, mut receiver) = hub.subscribe();
+    let (backlog, mut viewer) = hub.subscribe();
     let check_root = || hub.gate.check_root(caller).map_err(|_| login_ended());
     check_root()?;
     // Send the current state first. `text` is an event's JSON. `label` holds its importance and its
@@ -122,7 +122,7 @@ async fn serve(
         tokio::select! {
             // Without `unconstrained`, Tokio would make this task yield after every 128 items. When
             // hundreds of other tasks are busy, it would then fall behind the broadcast channel.
-            item = unconstrained(receiver.recv()) => match item {
+            item = unconstrained(viewer.events.recv()) => match item {
                 Ok((label, text)) => {
                     check_root()?;
                     subscriber.feed(|| label, || text).await?;

@@ -3,12 +3,16 @@
 //! There is one task per node. It connects while the node is running, resumes after the last
 //! sequence number received, and reconnects with exponential backoff. It disconnects from a node
 //! that sends invalid or oversized items.
+//!
+//! Without clients, it asks for the thin stream. That is enough to find the leader, to authenticate,
+//! and to keep the history of a node that is killed.
 
 use super::event_hub::EventHub;
 use super::fleet::Fleet;
 use axum::http::HeaderMap;
-use futures_util::StreamExt;
+use futures_util::{SinkExt, StreamExt};
 use raftwerk_api::console::relay::{Position, Upstream, subscribe};
+use raftwerk_api::console::subscriber::{FULL, THIN};
 use raftwerk_net::client::Client;
 use raftwerk_wire::observe::Report;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -90,10 +94,25 @@ async fn dial(hub: &EventHub, node: u64, query: &str, credentials: HeaderMap) ->
 /// Publishes a node's reports until the stream ends. Returns whether any were received.
 async fn publish_reports(hub: &EventHub, node: u64, mut stream: Upstream) -> bool {
     let mut received = false;
-    while let Some(Ok(message)) = stream.next().await {
+    let mut viewers = hub.viewers();
+    let mut requested = FULL;
+    loop {
+        let wanted = match *viewers.borrow_and_update() {
+            0 => THIN,
+            _ => FULL,
+        };
+        if wanted != requested {
+            requested = wanted;
+            // If the node is gone, its last reports can still be read, and then the stream ends.
+            let _ = stream.send(Message::text(wanted)).await;
+        }
+        let message = tokio::select! {
+            message = stream.next() => message,
+            Ok(()) = viewers.changed() => continue,
+        };
         let text = match message {
-            Message::Text(text) => text,
-            Message::Close(_) => break,
+            Some(Ok(Message::Text(text))) => text,
+            Some(Ok(Message::Close(_)) | Err(_)) | None => break,
             // The WebSocket library responds to pings.
             _ => continue,
         };

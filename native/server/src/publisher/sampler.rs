@@ -1,5 +1,5 @@
 //! Decides which routine events and messages a node records: all of them around an election, and
-//! otherwise a limited number per period while the node has subscribers.
+//! otherwise a limited number per period while the node has viewers.
 
 use crate::limits::{OBSERVE_ROUTINE, OBSERVE_SAMPLE};
 use raftwerk_channels::limits::ELECTION_ITEMS;
@@ -40,18 +40,18 @@ impl Sampler {
         self.count < limit
     }
 
-    /// Records the next `ELECTION_ITEMS` items regardless of the limit, even without subscribers.
+    /// Records the next `ELECTION_ITEMS` items regardless of the limit, even without viewers.
     pub fn on_election(&mut self) {
         self.election_items = ELECTION_ITEMS;
     }
 
-    /// Counts an item, and returns whether to record it. Without subscribers, only the items around
+    /// Counts an item, and returns whether to record it. Without viewers, only the items around
     /// an election are recorded.
-    pub fn should_record(&mut self, has_subscribers: bool) -> bool {
-        let is_recorded = self.election_items > 0 || (has_subscribers && self.has_capacity());
+    pub fn should_record(&mut self, has_viewers: bool) -> bool {
+        let is_recorded = self.election_items > 0 || (has_viewers && self.has_capacity());
         self.election_items = self.election_items.saturating_sub(1);
-        // The limit per period applies only while there are subscribers.
-        self.count += u64::from(has_subscribers);
+        // The limit per period applies only while there are viewers.
+        self.count += u64::from(has_viewers);
         is_recorded
     }
 }
@@ -64,12 +64,12 @@ mod tests {
     fn busy_node_samples_until_its_load_drops() {
         let mut sampler = Sampler::default();
         let mut now = Time(0);
-        let has_subscribers = true;
+        let has_viewers = true;
         let recorded_per_period = [900, 9_000, 9_000, 900, 900].map(|items| {
             now = now + PERIOD;
             sampler.advance(now);
             (0..items)
-                .filter(|_| sampler.should_record(has_subscribers))
+                .filter(|_| sampler.should_record(has_viewers))
                 .count()
         });
         // A period records up to 1,000 items, but only 100 if the previous period exceeded 1,000.
@@ -78,11 +78,11 @@ mod tests {
 
     #[test]
     fn an_election_is_recorded_in_full_for_a_bounded_number_of_items() {
-        for has_subscribers in [false, true] {
+        for has_viewers in [false, true] {
             let mut sampler = Sampler::default();
             let count_recorded = |sampler: &mut Sampler| {
                 (0..9_000)
-                    .filter(|_| sampler.should_record(has_subscribers))
+                    .filter(|_| sampler.should_record(has_viewers))
                     .count()
             };
             // Use up this period's limit.
