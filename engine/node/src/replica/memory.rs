@@ -5,7 +5,8 @@ use super::Replica;
 use raftwerk_core::Time;
 
 /// The snapshot thresholds of all replicas add up to this fraction of the headroom. A log peaks at
-/// about three times its threshold, including the retained tail and a staggered snapshot.
+/// about three times its threshold, including the retained tail and a staggered snapshot. Beside a
+/// large history, it grows further: see [`LOG_PERCENT_OF_HISTORY`].
 const HEADROOM_PER_LOG_BYTE: u64 = 8;
 
 /// Bounds the write amplification from early snapshots.
@@ -13,6 +14,10 @@ const STORE_BYTES_PER_LOG_BYTE: u64 = 8;
 
 /// A paused watch must lose its compacted events well before they fill the node.
 const HEADROOM_PER_WATCH_BYTE: u64 = 4;
+
+/// A snapshot that is early for lack of memory waits until the log has this percentage of the
+/// history's size. It rewrites the whole history, which is far larger than the log's share.
+const LOG_PERCENT_OF_HISTORY: u64 = 66;
 
 const MIN_SNAPSHOT_BYTES: u64 = 64 << 10;
 
@@ -82,6 +87,12 @@ impl<C> Replica<C> {
         self.watch_bytes = usage.watch_limit();
         let threshold = usage.snapshot_bytes(self.store.live_bytes() + history);
         let threshold = threshold.min(self.configured_snapshot_bytes);
+        self.snapshots.min_log_bytes = if threshold < self.configured_snapshot_bytes {
+            let bytes = history.min(history_limit) / 100 * LOG_PERCENT_OF_HISTORY;
+            bytes.min(self.configured_snapshot_bytes)
+        } else {
+            0
+        };
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads
         // it, and a leader keeps it for a lagging peer.
         let is_log_too_large = self.snapshots.log_bytes > usage.headroom.max(threshold);

@@ -25,6 +25,9 @@ pub(super) struct SnapshotState {
     schedule: Option<SnapshotSchedule>,
     /// The size of the entries applied since the last snapshot began.
     pub log_bytes: u64,
+    /// While a lack of memory lowers the core's threshold: the `log_bytes` that a snapshot still
+    /// waits for.
+    pub min_log_bytes: u64,
     /// The size of the entries that the snapshot in progress covers. If the snapshot fails, this is
     /// added back to `log_bytes`.
     bytes_in_snapshot: u64,
@@ -127,6 +130,15 @@ impl<C> Replica<C> {
             // Postpone the snapshot. Once an entry is evicted, a new member has to wait for a new
             // snapshot, so the log stays in memory while it is short.
             self.snapshots.evict_at_bytes = Some(catch_up_log_bytes(store_bytes));
+            return;
+        }
+        // The same holds for the history of a small node. Its log stays in memory, because the WAL
+        // shares the entries of a short log, so evicting them would free nothing.
+        let view = self.raft.view();
+        let covered = view.snapshot().map_or(0, |meta| meta.last.index.0);
+        let has_few_entries =
+            at_least.0.saturating_sub(covered) < view.config().limits.snapshot_entries;
+        if has_few_entries && self.snapshots.log_bytes < self.snapshots.min_log_bytes {
             return;
         }
         // With staggering, members take turns, so that they do not all write a snapshot at once.

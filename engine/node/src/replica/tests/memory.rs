@@ -102,6 +102,58 @@ fn snapshot_threshold_follows_memory_limit() {
     );
 }
 
+/// Overwrites one key with 50 kB at a time, on a node with 8 MiB of headroom. Returns the number of
+/// writes between two snapshots, once the history has reached its limit of 4 MiB.
+fn writes_per_snapshot(configure: impl Fn(&mut Config)) -> u64 {
+    let mut config = Config::server(ReplicaId(1), ClusterId(1), 1);
+    config.switches.snapshots = true;
+    configure(&mut config);
+    let durable = Durable::bootstrap(&Members::of_voters([ReplicaId(1)]));
+    let raft = Raft::boot(config, durable, Time(0)).unwrap();
+    let options = ReplicaOptions {
+        retention: Some(crate::Retention::default()),
+        ..ReplicaOptions::default()
+    };
+    let mut harness = Harness::new(options);
+    harness.replica = Replica::new(raft, Store::new(), options);
+    harness.elect();
+    let put = encoded(Command::put("x", vec![7; 50_000]));
+    let mut snapshots = Vec::new();
+    for count in 0..400 {
+        let write = raftwerk_kv::Request::upgrade_format(&put, 6).unwrap();
+        let reply = harness.call(ReplicaRequest::Write(write.into()));
+        assert!(is_applied(&reply));
+        let usage = MemoryUsage {
+            headroom: 8 << 20,
+            replicas: 1,
+            history: harness.replica.store().history_bytes(),
+            watch_bytes: 0,
+        };
+        harness.replica.fit_memory(harness.now, usage);
+        if let Some(meta) = harness.replica.begin_snapshot(harness.now) {
+            let taken = ReplicaInput::SnapshotTaken(meta);
+            harness.replica.input(harness.now, taken);
+            snapshots.push(count);
+        }
+        harness.sync();
+    }
+    assert!(harness.replica.store().history_bytes() > 7 << 19);
+    snapshots.pop().unwrap() - snapshots.pop().unwrap()
+}
+
+/// The threshold is 1 MiB, or 21 writes. Two thirds of the history take three times that.
+#[test]
+fn small_node_does_not_rewrite_its_history_for_a_short_log() {
+    assert_eq!(writes_per_snapshot(|_| {}), 63);
+}
+
+#[test]
+fn configured_snapshot_limits_apply_beside_a_large_history() {
+    let with_bytes = |bytes| writes_per_snapshot(|config| config.limits.snapshot_bytes = bytes);
+    assert_eq!([2 << 20, 1 << 19].map(with_bytes), [42, 11]);
+    assert!(writes_per_snapshot(|config| config.limits.snapshot_entries = 10) <= 10);
+}
+
 fn put_megabyte(harness: &mut Harness, key: u8) {
     let put = Command::put(vec![key], vec![7; 1_000_000]);
     let reply = harness.call(ReplicaRequest::Write(encoded(put)));
