@@ -1,12 +1,13 @@
 //! MVCC history: the changes and superseded versions since the compaction revision.
 //!
-//! Current versions live in `Store::keys`. This module adds three tables:
+//! Current versions live in `Store::keys`. This module adds four tables:
 //!
 //! ```text
 //! table       sorted by             used for
 //! revisions   revision              watches: what did each revision change?
 //! replaced    (end revision, key)   historical reads: the superseded versions
 //! bookmarks   (key, end revision)   a sparse index into `replaced`
+//! deleted     key                   listing and counting the keys that no longer exist
 //! ```
 //!
 //! `replaced` is sorted by the revision at which a version ended, so writes append and compaction
@@ -24,6 +25,7 @@
 //!
 //! replaced    (4, a) -> a=1    (5, a) -> a=2    (6, b) -> b=1
 //! bookmarks   (a, 5)
+//! deleted     a -> 5
 //! ```
 //!
 //! To read `a` at revision 3, start at the bookmark `(a, 5)`. That version was written at 4, which
@@ -44,8 +46,10 @@
 //! `a_replica_from_an_mvcc_snapshot_is_identical` (4). In `tests/store`:
 //! `every_revision_of_a_long_history_is_read_as_it_was` (reads across the bookmarks of 3).
 
+mod deleted_keys;
 mod search;
 
+pub use deleted_keys::DeletedKeys;
 pub(crate) use search::ChangeSearch;
 
 use std::ops::Range;
@@ -192,6 +196,8 @@ pub(crate) struct Versions {
     replaced: Table<PastVersion>,
     /// A sparse index into `replaced`, sorted by key.
     bookmarks: Table<Bookmark>,
+    /// The keys whose last change in `revisions` is a deletion.
+    pub deleted: DeletedKeys,
     /// Only versions that were written after this revision have a known position (the index of the
     /// put within its revision). A restore or migration raises this revision. So does a compaction,
     /// as long as the store's snapshots cannot hold positions.
@@ -213,6 +219,7 @@ impl PartialEq for Versions {
             && self.revisions == other.revisions
             && self.replaced == other.replaced
             && self.bookmarks == other.bookmarks
+            && self.deleted == other.deleted
     }
 }
 
@@ -223,6 +230,7 @@ impl Versions {
             revisions: Table::new(),
             replaced: Table::new(),
             bookmarks: Table::new(),
+            deleted: DeletedKeys::new(),
             positions_after: compacted,
             changes: 0,
             bytes: 0,
@@ -315,8 +323,19 @@ impl Versions {
         assert!(duplicate.is_none(), "a version is replaced once");
     }
 
-    /// Adds revision `number` with its changes.
+    /// Adds the newest revision with its changes.
     pub fn push(&mut self, number: u64, changes: Vec<KeyChange>) {
+        for change in &changes {
+            match change.key_count_delta {
+                ..0 => self.deleted.on_deleted(&change.key, number),
+                0 => {}
+                1.. => self.deleted.on_created(&change.key),
+            }
+        }
+        self.insert_revision(number, changes);
+    }
+
+    fn insert_revision(&mut self, number: u64, changes: Vec<KeyChange>) {
         self.changes += changes.len();
         let changes = changes.into();
         self.revisions.insert(Revision { number, changes });
@@ -352,7 +371,11 @@ impl Versions {
             .first()
             .is_some_and(|oldest| oldest.number < revision)
         {
-            self.changes -= self.revisions.remove_at(0).changes.len();
+            let Revision { number, changes } = self.revisions.remove_at(0);
+            self.changes -= changes.len();
+            for change in changes.iter().filter(|change| change.is_delete()) {
+                self.deleted.on_discarded(&change.key, number);
+            }
         }
     }
 
@@ -365,10 +388,16 @@ impl Versions {
             }
             self.revisions.remove(number);
             self.changes -= changes.len();
-            let kept = changes.iter().filter(|change| !is_removed(&change.key));
-            let kept = Vec::from_iter(kept.cloned());
+            let mut kept = Vec::new();
+            for change in changes.iter() {
+                if !is_removed(&change.key) {
+                    kept.push(change.clone());
+                } else if change.is_delete() {
+                    self.deleted.on_discarded(&change.key, *number);
+                }
+            }
             if !kept.is_empty() {
-                self.push(*number, kept);
+                self.insert_revision(*number, kept);
             }
         }
         for old in self.replaced.clone().iter() {

@@ -9,7 +9,7 @@ use crate::range::{Keys, Order, Range, RangeResult};
 use crate::record::Record;
 use crate::result::{KeyValue, StoreError};
 use crate::table::Rows;
-use crate::versions::{Revision, Versions};
+use crate::versions::{DeletedKeys, Revision, Versions};
 
 /// Looking up a historical version costs at least as much as scanning this many changes.
 const CHANGES_PER_KEY: usize = 4;
@@ -167,6 +167,21 @@ impl Store {
             }
         }
         found
+    }
+
+    /// The keys that do not exist, and whose deletion is still kept.
+    pub fn deleted_keys(&self) -> DeletedKeys {
+        if let HistoryState::Mvcc(versions) = &self.history {
+            return versions.deleted.clone();
+        }
+        // Without MVCC, the history is short.
+        let mut deleted = DeletedKeys::new();
+        for (key, revision) in self.deletions(&Keys::all()) {
+            if self.keys.get(&key).is_none() {
+                deleted.on_deleted(&key, revision);
+            }
+        }
+        deleted
     }
 
     /// Like [`Store::compacted_revision`], for these keys. It is higher if some of them have
