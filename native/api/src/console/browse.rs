@@ -6,7 +6,8 @@ use crate::http::kv::{limit_of, local_read_path};
 use crate::http::query;
 use crate::http::response::{HttpResult, with_range_header, with_read_headers};
 use crate::limits::JSON_BODY_BYTES;
-use crate::service::browse::scan::{self, Listing, Show};
+use crate::service::browse::pattern::folded;
+use crate::service::browse::scan::{Listing, Show};
 use crate::service::browse::{Search, Versions};
 use crate::service::groups::GroupRouter;
 use axum::body::Body;
@@ -46,7 +47,7 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
         prefix: query.bytes("prefix").unwrap_or_default().to_vec(),
         after: query::next(&query)?,
         show,
-        contains: scan::folded(contains),
+        contains: folded(contains),
         values: query.flag("values")?,
         limit: limit_of(&query)?,
         measures: shown == Some("size"),

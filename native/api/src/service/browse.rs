@@ -5,6 +5,7 @@
 //! the keys that it may read, and nothing reveals the others.
 
 mod bodies;
+pub mod pattern;
 pub mod scan;
 
 pub use bodies::{BrowsePage, VersionPage};
@@ -89,7 +90,12 @@ impl Operation for Search {
                     .await?;
             }
             let (name, page) = part?;
-            merged.merge(name, page, self.listing.limit);
+            let limit = self.listing.limit;
+            let merging = background::run(move || {
+                merged.merge(name, page, limit);
+                merged
+            });
+            merged = merging.await.map_err(|_| ApiError::stopping())?;
         }
         // Start over if keys have moved to another group meanwhile, because the page would miss
         // them.

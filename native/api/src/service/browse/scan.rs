@@ -1,14 +1,13 @@
 //! Scans a store for folders, substring matches, deleted keys and key versions.
 //!
 //! The store counts the keys in an interval without visiting them, so a folder costs the same
-//! however many keys it holds. A search visits keys, and stops after [`SEARCH_BYTES`]. Deletions
-//! come from the MVCC history, which is bounded separately.
+//! however many keys it holds. A search visits keys, and stops after [`SEARCH_BYTES`]. Deleted keys
+//! are counted and paged like current ones.
 
 use super::bodies::{BrowsePage, Entry, PREVIEW_BYTES, PrefixSize, VersionPage};
-use crate::encoding::bytes;
+use super::pattern::Pattern;
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Bytes that one request searches in one store.
 const SEARCH_BYTES: usize = 32 << 20;
@@ -39,7 +38,7 @@ pub struct Listing {
     /// The last name on the previous page.
     pub after: Option<Vec<u8>>,
     pub show: Show,
-    /// The search string, [`folded`]. Empty to match everything.
+    /// The search string, [`folded`](super::pattern::folded). Empty to match everything.
     pub contains: String,
     /// Values are searched, too.
     pub values: bool,
@@ -47,12 +46,6 @@ pub struct Listing {
     /// Reports a [`PrefixSize`] instead of entries. It is no [`Show`], which 0.10.0 could not decode.
     #[serde(default)]
     pub measures: bool,
-}
-
-/// Case-folds bytes for searching. Invalid UTF-8 matches only itself.
-pub fn folded(bytes: &[u8]) -> String {
-    // Lowercase sigma has a word-final form, which would not match the same letter mid-word.
-    bytes::key_text(bytes).to_lowercase().replace('ς', "σ")
 }
 
 impl Listing {
@@ -69,19 +62,6 @@ impl Listing {
             Some(Keys::Between(_, end)) => keys.overlap(&Keys::From(end)),
             _ => Some(keys.clone().after(name)),
         }
-    }
-
-    /// Whether a key matches the search, and the cost of checking it in bytes.
-    fn check_match(&self, key: &[u8], value: &[u8]) -> (bool, usize) {
-        let value = if self.values { value } else { &[] };
-        let has = |bytes| folded(bytes).contains(&self.contains);
-        if self.contains.is_empty() {
-            return (true, 0);
-        }
-        (
-            has(key) || has(value),
-            VISIT_BYTES + key.len() + value.len(),
-        )
     }
 }
 
@@ -105,6 +85,8 @@ fn count(store: &Store, readable: &[Keys], keys: &Keys) -> u64 {
 /// A page that is being filled.
 struct PageBuilder<'a> {
     listing: &'a Listing,
+    /// `None` matches everything.
+    pattern: Option<Pattern>,
     page: BrowsePage,
     /// The last key or folder that was visited. The scan continues after it.
     last_name: Option<Vec<u8>>,
@@ -113,10 +95,22 @@ struct PageBuilder<'a> {
 }
 
 impl PageBuilder<'_> {
+    /// Whether a key matches the search, and the cost of checking it in bytes.
+    fn check_match(&self, key: &[u8], value: &[u8]) -> (bool, usize) {
+        let Some(pattern) = &self.pattern else {
+            return (true, 0);
+        };
+        let value = if self.listing.values { value } else { &[] };
+        (
+            pattern.is_in(key) || pattern.is_in(value),
+            pattern.cost(VISIT_BYTES + key.len() + value.len()),
+        )
+    }
+
     /// Visits the next key or folder, and adds it if it matches. Returns false if the page is
     /// already complete.
     fn visit(&mut self, name: &[u8], value: &[u8], entry: impl FnOnce() -> Entry) -> bool {
-        let (is_match, cost_bytes) = self.listing.check_match(name, value);
+        let (is_match, cost_bytes) = self.check_match(name, value);
         let is_page_full = self.page.items.len() == self.listing.limit;
         // A full page ends only at the next match, which proves that another page follows.
         if self.searched_bytes >= SEARCH_BYTES || (is_match && is_page_full) {
@@ -170,22 +164,16 @@ impl PageBuilder<'_> {
 
     /// Lists the keys that were deleted and not recreated, each with its last value.
     fn add_deleted(&mut self, store: &Store, readable: &[Keys]) {
-        let mut deleted_keys = BTreeMap::new();
-        for (key, revision) in store.deletions(&Keys::prefix(&self.listing.prefix)) {
-            if store.get(&key).is_none() && readable.iter().any(|part| part.contains(&key)) {
-                deleted_keys.insert(key, revision);
-            }
-        }
-        self.page.keys = deleted_keys.len() as u64;
+        let deleted = store.deleted_keys();
+        let counts = readable.iter().map(|part| deleted.within(part).len());
+        self.page.keys = counts.sum::<usize>() as u64;
         let after = self.listing.after.as_deref();
-        for (key, revision) in deleted_keys
-            .iter()
-            .filter(|(key, _)| Some(&key[..]) > after)
-        {
+        let remaining = readable.iter().map(|part| part.clone().after(after));
+        for (key, revision) in remaining.flat_map(|keys| deleted.within(&keys)) {
             let last = get_at_revision(store, key, revision - 1);
             let value = last.as_ref().map_or(&[][..], |last| &last.value);
             let entry = || Entry {
-                deleted: Some(*revision),
+                deleted: Some(revision),
                 ..match &last {
                     Some(last) => Entry::from_item(last, PREVIEW_BYTES),
                     None => Entry::named(key),
@@ -202,6 +190,7 @@ impl PageBuilder<'_> {
 pub fn page(store: &Store, readable: &[Keys], listing: &Listing) -> BrowsePage {
     let mut builder = PageBuilder {
         listing,
+        pattern: (!listing.contains.is_empty()).then(|| Pattern::new(&listing.contains)),
         page: BrowsePage::default(),
         last_name: listing.after.clone(),
         searched_bytes: 0,

@@ -1,8 +1,11 @@
 //! Tests browsing and version listing against a naive scan of all keys.
 
 use super::*;
+use crate::encoding::bytes;
+use crate::service::browse::pattern::folded;
 use proptest::prelude::*;
 use raftwerk_kv::{Command, Request};
+use std::collections::BTreeMap;
 
 fn apply(store: &mut Store, command: Command) {
     let entry = Request::from(command).encode();
@@ -73,6 +76,39 @@ proptest! {
             prop_assert!(merged.items.len() <= limit && (!merged.more || merged.items.len() == limit));
             found.extend(merged.items.iter().map(|entry| (entry.name(), entry.keys)));
             let Some(next) = merged.next else { break };
+            listing.after = bytes::last_key(next.as_bytes());
+        }
+        prop_assert_eq!(found, Vec::from_iter(expected));
+    }
+
+    #[test]
+    fn pages_list_and_count_each_readable_deleted_key_once(
+        steps in prop::collection::vec((0..8_u64, key(1..3)), 0..120),
+        has_mvcc: bool,
+        limit in 1_usize..4,
+    ) {
+        let mut store = Store::new();
+        if has_mvcc {
+            apply(&mut store, Command::Compact { revision: 0 });
+        }
+        for (number, (action, key)) in (0..).zip(steps) {
+            let command = match action {
+                0 if has_mvcc => Command::Compact { revision: number / 4 },
+                0..4 => Command::put(key, "v"),
+                _ => Command::delete(key),
+            };
+            apply(&mut store, command);
+        }
+        let readable = [Keys::prefix(b"."), Keys::From(Payload::from(&b"0"[..]))];
+        let mut expected = BTreeMap::from_iter(store.deletions(&Keys::all()));
+        expected.retain(|key, _| store.get(key).is_none() && readable.iter().any(|part| part.contains(key)));
+        let mut listing = Listing { limit, ..listing(Show::Deleted, "") };
+        let mut found = Vec::new();
+        loop {
+            let page = page(&store, &readable, &listing);
+            prop_assert_eq!(page.keys, expected.len() as u64);
+            found.extend(page.items.iter().map(|entry| (Payload::from(entry.name()), entry.deleted.unwrap())));
+            let Some(next) = page.next else { break };
             listing.after = bytes::last_key(next.as_bytes());
         }
         prop_assert_eq!(found, Vec::from_iter(expected));
