@@ -20,6 +20,7 @@ use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{CommandResult, KeyValue, Lease, OperationResult, Range, RangeResult, Request};
+use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::{BUDGET_SMALL, FORWARDED_REQUESTS};
 use raftwerk_net::problem::ApiError;
@@ -214,9 +215,11 @@ async fn perform(
         ForwardedOperation::LeasesAfter(after) => {
             json(Lookup::leases(after).run_in(group, origin).await?).await
         }
-        ForwardedOperation::Browse(query) => json(browse::page(group, origin, query).await?).await,
+        ForwardedOperation::Browse(query) => {
+            large_json(browse::page(group, origin, query).await?).await
+        }
         ForwardedOperation::Versions(query) => {
-            json(browse::versions_of(group, origin, query).await?).await
+            large_json(browse::versions_of(group, origin, query).await?).await
         }
         ForwardedOperation::Change(requested) => {
             check_root()?;
@@ -401,7 +404,23 @@ async fn lease_with_keys(
 
 /// The reply with a result in JSON.
 async fn json<T: Serialize>(served: Served<T>) -> Result<ForwardedResponse, ApiError> {
-    let text = serde_json::to_vec(&served.result).expect("all map keys are strings");
+    json_reply(served.map(to_json)).await
+}
+
+/// Like [`json`], for a result that may have megabytes of keys and values.
+async fn large_json<T: Serialize + Send + 'static>(
+    served: Served<T>,
+) -> Result<ForwardedResponse, ApiError> {
+    let encoded = background::run(move || served.map(to_json)).await;
+    json_reply(encoded.map_err(|_| ApiError::stopping())?).await
+}
+
+fn to_json(result: impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(&result).expect("all map keys are strings")
+}
+
+async fn json_reply(served: Served<Vec<u8>>) -> Result<ForwardedResponse, ApiError> {
+    let (text, served) = served.split();
     // Wait for memory without a timeout. The result may be that of a membership change, which has
     // been executed by now and so can no longer be rejected.
     response::wait(text.len()).await;

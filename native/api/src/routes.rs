@@ -10,9 +10,12 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use middleware::HttpState;
+use raftwerk_net::time_slice;
 use std::sync::Arc;
 
 /// `GET /v1/openapi.json`.
 pub async fn openapi(State(state): State<Arc<HttpState>>) -> Response {
+    // Building the document takes milliseconds, and many requests may arrive at once.
+    time_slice::wait().await;
     json(StatusCode::OK, &openapi::document(state.lease_reads))
 }

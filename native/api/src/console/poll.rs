@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use qrcodegen::{QrCode, QrCodeEcc};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::time_slice;
 use raftwerk_wire::problem::ErrorKind;
 
 /// The API routes that the app uses.
@@ -64,6 +65,8 @@ fn file(kind: &str, text: impl IntoResponse) -> Response {
 async fn code(RawQuery(query): RawQuery) -> Result<Response, ApiError> {
     let query = QueryParams::parse(query.as_deref().unwrap_or_default(), &["text"])?;
     let text = query.bytes("text").filter(|text| text.len() <= LINK_BYTES);
+    // A long text takes milliseconds to encode, and many requests may arrive at once.
+    time_slice::wait().await;
     let Some(Ok(code)) = text.map(|text| QrCode::encode_binary(text, QrCodeEcc::Low)) else {
         let message = format!("text is required and must be at most {LINK_BYTES} bytes");
         return Err(ApiError::new(ErrorKind::BadParameter, message));

@@ -59,11 +59,15 @@ pub async fn delete(
     Ok(Shared(response))
 }
 
-pub async fn txn(
-    call: EtcdCall,
-    request: pb::TxnRequest,
-) -> Result<Shared<pb::TxnResponse>, Status> {
-    let transaction = requests::transaction(&request)?;
+/// A transaction, converted for the store.
+pub struct TxnRequest {
+    transaction: Transaction,
+    linearizable: bool,
+}
+
+/// Converts a transaction. This takes as long as decoding it.
+pub fn convert_txn(request: &pb::TxnRequest) -> Result<TxnRequest, Status> {
+    let transaction = requests::transaction(request)?;
     let mut operations = request.success.iter().chain(&request.failure);
     let is_empty = request.success.is_empty() && request.failure.is_empty();
     let all_serializable = operations.all(|operation| {
@@ -71,7 +75,16 @@ pub async fn txn(
     });
     // A transaction may be stale only if it has operations, and all are serializable reads.
     let linearizable = is_empty || !all_serializable;
-    let result = call.transact(transaction, linearizable).await?;
+    Ok(TxnRequest {
+        transaction,
+        linearizable,
+    })
+}
+
+pub async fn txn(call: EtcdCall, request: TxnRequest) -> Result<Shared<pb::TxnResponse>, Status> {
+    let result = call
+        .transact(request.transaction, request.linearizable)
+        .await?;
     let response = background::run_if_large(move || txn_response(&call, result)).await?;
     Ok(Shared(response?))
 }

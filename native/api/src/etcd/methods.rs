@@ -3,8 +3,7 @@
 use super::encode::{Encode, encode};
 use super::errors::{BUSY, NO_LEADER, STOPPED, TOO_LARGE};
 use super::{
-    EtcdCall, audit, auth, cluster, kv, lease, list, lock, maintenance, pb, probes, range_stream,
-    watch,
+    EtcdCall, audit, auth, cluster, kv, lease, list, lock, maintenance, probes, range_stream, watch,
 };
 use crate::encoding::decoding;
 use crate::limits::ETCD_LEADERLESS_TIMEOUT;
@@ -264,12 +263,12 @@ where
     stream::once(response).boxed()
 }
 
-/// Like [`unary`], but decodes a large request in the background. A transaction may have very many
-/// operations, so decoding it can take long.
+/// Like [`unary`], but decodes and converts a large request in the background. A transaction may
+/// have very many operations, so that can take long.
 fn unary_txn<R, F>(
     call: EtcdCall,
     requests: Messages,
-    handler: fn(EtcdCall, pb::TxnRequest) -> F,
+    handler: fn(EtcdCall, kv::TxnRequest) -> F,
 ) -> Responses
 where
     R: Encode,
@@ -280,7 +279,8 @@ where
         count_request(&call, &request);
         let limit = call.group.node.request_limits.value_bytes;
         let bytes = request.clone();
-        let decoded = decoding::decode(bytes.len(), move || decode_within(limit, bytes)).await??;
+        let convert = move || kv::convert_txn(&decode_within(limit, bytes)?);
+        let decoded = decoding::decode(request.len(), convert).await??;
         let response = handler(call, decoded).await?;
         drop(request);
         encode(response).await

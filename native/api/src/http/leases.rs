@@ -6,11 +6,11 @@ use super::kv::{session_error, take_fitting, validation_error};
 use super::response::{HttpResult, no_content, with_range_header, with_revision_headers};
 use crate::auth::audit::Action;
 use crate::auth::lease_token::LeaseToken;
-use crate::encoding::json::json;
+use crate::encoding::json::{json, json_of};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use crate::service::errors::rejected;
 use crate::service::groups::GroupRouter;
-use crate::service::{Lookup, RenewLease, RevokeLease, Write, random_id};
+use crate::service::{Lookup, RenewLease, RevokeLease, Write, json_bound, random_id};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode};
@@ -104,19 +104,20 @@ pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     let (group, found) = groups.request(&call, &lookup).await?;
     let state = found.result.ok_or_else(unknown_lease)?;
     let shared_with = groups.linked_ranges(&group, state.lease.id).await?;
-    let first = &state.items[..state.items.len().min(LIST_MAX)];
-
-    let mut bytes_left = LIST_BYTES;
-    let items = take_fitting(first, &mut bytes_left);
-    let details = LeaseDetails {
-        lease: state.lease.id,
-        seconds: state.seconds_left,
-        granted_seconds: state.lease.seconds,
-        more: items.len() < state.items.len(),
-        items,
-        shared_with,
-    };
-    let response = json(StatusCode::OK, &details);
+    let response = json_of(json_bound(&state.items), move || {
+        let first = &state.items[..state.items.len().min(LIST_MAX)];
+        let mut bytes_left = LIST_BYTES;
+        let items = take_fitting(first, &mut bytes_left);
+        LeaseDetails {
+            lease: state.lease.id,
+            seconds: state.seconds_left,
+            granted_seconds: state.lease.seconds,
+            more: items.len() < state.items.len(),
+            items,
+            shared_with,
+        }
+    });
+    let response = response.await?;
     with_range_header(
         &group,
         Ok(with_revision_headers(

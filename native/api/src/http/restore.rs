@@ -10,6 +10,7 @@ use super::call::HttpCall;
 use super::query::QueryParams;
 use super::response::{HttpResult, no_content, with_revision_headers};
 use crate::auth::login::secrets::random_secret;
+use crate::encoding::decoding;
 use crate::limits::RESTORE_BYTES;
 use crate::service::backup::users_of;
 use crate::service::errors::rejected;
@@ -68,7 +69,10 @@ pub async fn restore(
         }
         return Ok(response);
     }
-    let (step, preamble) = parse_step(&query, &call.body)?;
+    let parameters = call.parameters()?;
+    let chunk = call.body.clone();
+    let parsed = decoding::decode(chunk.len(), move || parse_step(&parameters, &chunk));
+    let (step, preamble) = parsed.await.map_err(|_| ApiError::stopping())??;
     let id = match step {
         // An abort ends whichever restore is running, so it needs no ID.
         ImportStep::Abort => 0,

@@ -10,7 +10,7 @@ use super::call::HttpCall;
 use super::kv::{session_error, take_fitting, validation_error};
 use super::response::{HttpResult, with_range_header, with_revision_headers};
 use super::sessions::session_of;
-use crate::encoding::json::json;
+use crate::encoding::json::json_of;
 use crate::encoding::{bytes, decoding};
 use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
 use crate::service::errors::rejected;
@@ -18,7 +18,7 @@ use crate::service::groups::GroupRouter;
 use crate::service::{Write, json_bound, page_bytes};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, StatusCode};
+use axum::http::Request;
 use raftwerk_kv::{
     Command, CommandResult as Stored, Compare, Detail, KeyValue, Keys, Limits, MAX_KEY_BYTES,
     Operation, OperationResult, Payload, Put, Range, Relation, Target, Transaction,
@@ -40,23 +40,19 @@ pub async fn txn(
     let limits = limits(groups.node.request_limits.value_bytes);
     let call = HttpCall::read(request, TXN_BYTES.max(2 * limits.value_bytes)).await?;
     let text = call.body.clone();
-    let txn = decoding::decode(text.len(), move || body::object::<Txn>(&text)).await;
-    let txn = txn.map_err(|_| ApiError::stopping())?.map_err(|error| {
-        let example =
-            r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
-        ApiError::new(
-            ErrorKind::BadTxn,
-            format!("invalid transaction: {error}. Example: {example}"),
-        )
-    })?;
-    let transaction = transaction(txn)?;
-    if let Some(entry) = &audit {
-        entry.set_actions(groups.node.audit.transaction(&transaction));
-    }
-    let command = Command::Transaction(transaction);
-    command
-        .validate_within(limits)
-        .map_err(|error| validation_error(&error))?;
+    let audit_log = Arc::clone(&groups.node.audit);
+    let entry = audit.clone();
+    let decoded = decoding::decode(text.len(), move || {
+        let transaction = parse(&text)?;
+        if let Some(entry) = entry {
+            entry.set_actions(audit_log.transaction(&transaction));
+        }
+        let command = Command::Transaction(transaction);
+        let validated = command.validate_within(limits);
+        validated.map_err(|error| validation_error(&error))?;
+        Ok::<_, ApiError>(command)
+    });
+    let command = decoded.await.map_err(|_| ApiError::stopping())??;
     let session = session_of(&groups.node, &call)?;
     let max_keys_read = match &command {
         Command::Transaction(transaction) => keys_read(transaction),
@@ -88,13 +84,12 @@ pub async fn txn(
             // Reserve memory for the keys that were read. Those beyond `bytes_left` are omitted.
             let bytes_to_reserve = results_json_bound(&results).min(LIST_BYTES);
             let mut bytes_left = page_bytes(bytes_to_reserve).await;
-            let results = step_results(&results, &mut bytes_left);
-            let result = TxnResult {
+            let result = move || TxnResult {
                 succeeded,
                 revision,
-                results,
+                results: step_results(&results, &mut bytes_left),
             };
-            let response = json(StatusCode::OK, &result);
+            let response = json_of(bytes_to_reserve, result).await?;
             with_range_header(
                 &group,
                 Ok(with_revision_headers(
@@ -134,6 +129,17 @@ fn keys_read(transaction: &Transaction) -> usize {
         Operation::Put(_) | Operation::Delete { .. } => 0,
     });
     keys.sum()
+}
+
+fn parse(text: &[u8]) -> Result<Transaction, ApiError> {
+    transaction(body::object(text).map_err(|error| {
+        let example =
+            r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
+        ApiError::new(
+            ErrorKind::BadTxn,
+            format!("invalid transaction: {error}. Example: {example}"),
+        )
+    })?)
 }
 
 fn transaction(txn: Txn) -> Result<Transaction, ApiError> {

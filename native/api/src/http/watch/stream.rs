@@ -5,6 +5,7 @@
 
 use super::feed::{Feed, Item};
 use crate::encoding::event_cache::{CacheKey, EVENT_CACHE};
+use crate::encoding::json::run_encoder;
 use crate::encoding::{bytes, event_cache};
 use crate::http::kv::item;
 use axum::body::{Body, Bytes};
@@ -58,24 +59,34 @@ impl Stream {
         // A large revision arrives as several updates that form one event. All but the last of them
         // have `fragment` set.
         let continues = std::mem::replace(&mut self.inside_event, update.fragment);
-        let encode = async { io::Result::Ok(encode(&update, continues).await) };
         let text = if event_cache::bytes(&update) < MIN_CACHED_BYTES {
-            encode.await?
+            encode(update, continues).await?
         } else {
             let source = CacheKey::Update(update.clone(), continues);
-            EVENT_CACHE.text(source, encode).await?
+            EVENT_CACHE.text(source, encode(update, continues)).await?
         };
         Ok(delivery::track_buffered(text, /* is_write */ false))
     }
 }
 
 /// Encodes an update as a server-sent event. With `continues`, the event's start was already sent.
-async fn encode(update: &Update, continues: bool) -> Bytes {
+async fn encode(update: Update, continues: bool) -> io::Result<Bytes> {
     // Reserve memory for the text. Escaping expands a byte to at most six, and base64 adds two.
     // This cannot wait forever, because clients that hold memory without reading are disconnected.
+    let max_bytes = 8 * event_cache::bytes(&update);
     let reservation = OUTBOUND
-        .wait_shared(8 * event_cache::bytes(update), &Reservation::default())
+        .wait_shared(max_bytes, &Reservation::default())
         .await;
+    let encoded = run_encoder(max_bytes, move || {
+        (event_text(&update, continues), reservation)
+    });
+    let (text, reservation) = encoded
+        .await
+        .map_err(|err| io::Error::other(err.kind().name()))?;
+    Ok(reservation.attach_to(text))
+}
+
+fn event_text(update: &Update, continues: bool) -> Box<[u8]> {
     let mut text = Vec::new();
     for (index, event) in update.events.iter().enumerate() {
         if continues || index > 0 {
@@ -89,7 +100,7 @@ async fn encode(update: &Update, continues: bool) -> Bytes {
     if !update.fragment {
         text.extend(TAIL.bytes());
     }
-    reservation.attach_to(text.into_boxed_slice())
+    text.into_boxed_slice()
 }
 
 /// The text of an event up to its first change.

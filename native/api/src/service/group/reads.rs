@@ -4,6 +4,7 @@
 //! the local replica, and are forwarded only if there is none.
 
 use super::{GroupHandle, RequestContext, Served, results};
+use crate::encoding::decoding;
 use crate::forwarding::errors::RequestKind;
 use crate::limits::{HEALTH_TIMEOUT, LEADERLESS_TIMEOUT};
 use crate::service::errors::rejected;
@@ -193,7 +194,7 @@ impl GroupHandle {
     /// Starts an operation on the whole store. If the local replica serves the read, this returns a
     /// copy of its store, for the caller to work on. Otherwise it forwards `operation`, and returns
     /// the other node's result.
-    pub async fn locate<T: DeserializeOwned>(
+    pub async fn locate<T: DeserializeOwned + Send + 'static>(
         &self,
         origin: RequestContext<'_>,
         path: Option<ReadPath>,
@@ -221,7 +222,10 @@ impl GroupHandle {
                 (self.node.id, Located::Local(found))
             }
             Completion::Forwarded(node, reply) => {
-                let found = Served::from_json(RequestKind::Read, node, &reply)?;
+                let length = reply.result.len();
+                let decode = move || Served::from_json(RequestKind::Read, node, &reply);
+                let found = decoding::decode(length, decode).await;
+                let found = found.map_err(|_| ApiError::stopping())??;
                 (node, Located::Remote(found))
             }
             _ => unreachable!("a reply matches its request"),
@@ -234,7 +238,7 @@ impl GroupHandle {
 
     /// Runs `operation` on another node, for a group without a local replica. `path` is the
     /// consistency of that node's read.
-    pub async fn run_remotely<T: DeserializeOwned>(
+    pub async fn run_remotely<T: DeserializeOwned + Send + 'static>(
         &self,
         origin: RequestContext<'_>,
         path: Option<ReadPath>,
