@@ -1,7 +1,11 @@
 //! The lease routes. Lease expiry is checked by the simulator's `service` profile.
 
+use crate::common::grpc::{pb, response, watch_key_request};
 use crate::common::{Cluster, problem};
 use axum::http::Method;
+use futures_util::FutureExt;
+use prost::Message;
+use raftwerk_net::time_slice;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_forwards_grant_renew_and_revoke() {
@@ -116,4 +120,34 @@ async fn leased_puts_support_conditions() {
             "{path}: {text}"
         );
     }
+}
+
+/// A burst of other clients' watches uses up all time slices. The pause stands for that burst.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn grpc_renewal_overtakes_an_opening_watch() {
+    let cluster = Cluster::started(1).await;
+    let client = cluster.client(1);
+    let granted = client.post("/v1/leases", r#"{"seconds":900,"id":7}"#).await;
+    assert_eq!(granted.status, 201);
+
+    let pause = time_slice::pause().await;
+    // Both calls share a connection, so the node receives the watch first.
+    let mut watch = client
+        .grpc("etcdserverpb.Watch/Watch", watch_key_request("a"))
+        .await;
+    let keep_alive = client.try_grpc("etcdserverpb.Lease/LeaseKeepAlive").await;
+    let (mut requests, mut renewals) = keep_alive.unwrap();
+    // A watch that needed no slice would open within these round trips through the event loop.
+    for _ in 0..3 {
+        requests
+            .send(&pb::LeaseKeepAliveRequest { id: 7 }.encode_to_vec())
+            .await;
+        let renewed: pb::LeaseKeepAliveResponse = response(&mut renewals).await;
+        assert_eq!(renewed.ttl, 900);
+    }
+    assert!(watch.next().now_or_never().is_none());
+
+    drop(pause);
+    let opened: pb::WatchResponse = response(&mut watch).await;
+    assert!(opened.created && !opened.canceled, "{opened:?}");
 }
