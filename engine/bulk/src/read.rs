@@ -122,7 +122,8 @@ impl<'a> Cursor<'a> {
             }
             for item in &page.items {
                 listing.found.insert_item(item)?;
-                meter.count(item.value.len()).await?;
+                let base64 = item.value_base64.as_ref();
+                meter.count(base64.unwrap_or(&item.value).len()).await?;
             }
             if !page.more {
                 return Ok(listing);

@@ -14,7 +14,8 @@ pub trait Transport {
     /// Whether writes are sent in a client session, whose ID counts toward the quota.
     const HAS_SESSION: bool = false;
 
-    /// Sends a request. It must not resend a write that may have been executed.
+    /// Sends a request. It must not resend a write that may have been executed. Lists are
+    /// faster if it accepts [`JSON_WITH_BASE64`](raftwerk_wire::client::JSON_WITH_BASE64).
     ///
     /// # Errors
     /// The server's error, which has no kind if it came from a proxy, or `outcome_unknown` if there

@@ -14,15 +14,16 @@ use super::query::QueryParams;
 use super::response::{HttpResult, with_age, with_range_header, with_revision_headers};
 use super::sessions::session_of;
 use crate::encoding::bytes;
-use crate::encoding::json::json;
+use crate::encoding::json::json_of;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
 use crate::service::errors::{record_if_too_large, rejected};
 use crate::service::group::RangeCheck;
 use crate::service::groups::GroupRouter;
-use crate::service::{Get, Write};
+use crate::service::{Get, Write, json_bound};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, header};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
     Command, CommandError, CommandResult as Stored, Detail, Expect, KeyValue, Keys,
@@ -225,16 +226,16 @@ async fn execute_write(
         Stored::Rejected(error) => return Err(rejected(error)),
         other => return Err(session_error(&other)),
     };
-    let previous = previous.filter(|_| wants_previous).as_ref().map(item);
-    let written = WriteResult {
+    let previous = previous.filter(|_| wants_previous);
+    let response = json_of(json_bound(previous.as_slice()), move || WriteResult {
         revision,
-        previous,
+        previous: previous.as_ref().map(item),
         deleted,
-    };
+    });
     with_range_header(
         &group,
         Ok(with_revision_headers(
-            json(StatusCode::OK, &written),
+            response.await?,
             leader,
             term,
             revision,
@@ -424,17 +425,34 @@ pub(crate) fn validation_error(error: &CommandError) -> ApiError {
     }
 }
 
-/// Converts a key and value to their JSON form.
+/// How JSON shows a value that is not valid text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Binary {
+    /// In base64, and as text with replacement characters.
+    WithText,
+    Base64Only,
+}
+
+/// Converts a key and value to their default JSON form.
 pub(crate) fn item(kv: &KeyValue) -> Item {
+    item_as(kv, Binary::WithText)
+}
+
+fn item_as(kv: &KeyValue, binary: Binary) -> Item {
     let key = bytes::key_text(&kv.key);
-    let value = String::from_utf8_lossy(&kv.value);
     let key_base64 = bytes::base64_if_lossy(&kv.key, &key);
-    let value_base64 = bytes::base64_if_lossy(&kv.value, &value);
+    let text = str::from_utf8(&kv.value);
+    let value_base64 = text.is_err().then(|| BASE64_STANDARD.encode(&kv.value[..]));
+    let value = match (text, binary) {
+        (Ok(text), _) => text.to_string(),
+        (Err(_), Binary::WithText) => String::from_utf8_lossy(&kv.value).into_owned(),
+        (Err(_), Binary::Base64Only) => String::new(),
+    };
     Item {
         lossy: key_base64.is_some() || value_base64.is_some(),
         key: key.into_owned(),
         key_base64,
-        value: value.into_owned(),
+        value,
         value_base64,
         create_revision: kv.create_revision,
         mod_revision: kv.mod_revision,

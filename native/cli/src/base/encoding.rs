@@ -5,7 +5,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use raftwerk_wire::encoding::is_terminal_control;
 use std::ffi::OsStr;
-use std::fmt::Write;
 use std::os::unix::ffi::OsStrExt;
 
 /// Returns an argument's bytes, optionally decoding base64.
@@ -51,8 +50,7 @@ pub fn escape_bytes(bytes: &[u8]) -> String {
             }
         }
         for byte in chunk.invalid() {
-            // Writing to a string does not fail.
-            let _ = write!(text, "\\x{byte:02x}");
+            text.extend(byte.escape_ascii().map(char::from));
         }
     }
     text

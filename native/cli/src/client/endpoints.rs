@@ -23,7 +23,7 @@ use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_net::listener::mark_relayed;
 use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_server::options::urls::complete;
-use raftwerk_wire::client::{HEADER_CLUSTER, Problem};
+use raftwerk_wire::client::{HEADER_CLUSTER, JSON_WITH_BASE64, Problem};
 use raftwerk_wire::problem::{ErrorKind, may_have_executed};
 use raftwerk_wire::ranges::HEADER_RANGE;
 use serde::de::DeserializeOwned;
@@ -213,6 +213,14 @@ impl Endpoints {
             effect: Effect::Read,
             ..self.clone()
         }
+    }
+
+    /// The same endpoints, for lists whose binary values are needed only in base64.
+    pub fn accepting_base64(&self) -> Endpoints {
+        let mut endpoints = self.clone();
+        let media_type = HeaderValue::from_static(JSON_WITH_BASE64);
+        endpoints.request_headers.insert(header::ACCEPT, media_type);
+        endpoints
     }
 
     /// The selected range, if any.

@@ -1,8 +1,8 @@
 //! Binary keys and values survive JSON encoding, and pagination neither skips nor repeats keys.
 
-use crate::common::{Cluster, problem};
+use crate::common::{Cluster, problem, wait_until};
 use raftwerk_api::encoding::bytes::decode_field;
-use raftwerk_wire::client::{Item, ListPage};
+use raftwerk_wire::client::{Item, JSON_WITH_BASE64, ListPage};
 use raftwerk_wire::encoding::percent_encode;
 
 const KEYS: [&[u8]; 9] = [
@@ -87,5 +87,43 @@ async fn any_value_fits_into_a_page() {
             }
         }
         assert!(found == values, "node {node} changes values");
+    }
+}
+
+/// The pages are small or streamed, and come from one group or from two.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn accept_header_omits_only_the_text_of_binary_values() {
+    let cluster = Cluster::started(1).await;
+    let client = cluster.client(1);
+    let range = r#"{"do":"add","name":"r","from":"large/b","to":"small/b"}"#;
+    assert!(client.post("/v1/ranges", range).await.status.is_success());
+    let accept = format!("text/plain, {}", JSON_WITH_BASE64.replace(' ', ""));
+    let base64_client = client.with_headers(&[("accept", accept)]);
+    for (folder, size) in [("small/", 10), ("large/", 100_000)] {
+        let values = [vec![0xff; size], vec![b'x'; size], vec![0xfe; size]];
+        for (name, value) in ["a", "b", "c"].iter().zip(&values) {
+            let key = format!("{folder}{name}");
+            wait_until(|| cluster.put(1, &key, value), |put| put.status == 200).await;
+        }
+        for (rest, count, groups) in [("", 3, 2), ("a", 1, 0)] {
+            let path = format!("/v1/kv?prefix={folder}{rest}");
+            let mut expected: ListPage = client.try_json(&path).await.unwrap();
+            assert_eq!(
+                (expected.items.len(), expected.revisions.len()),
+                (count, groups)
+            );
+            for (item, value) in expected.items.iter_mut().zip(&values) {
+                assert!(item.value == String::from_utf8_lossy(value));
+                let exact = decode_field(&item.value, item.value_base64.as_deref());
+                assert!(exact.as_ref() == Some(value));
+                if item.lossy {
+                    item.value.clear();
+                }
+            }
+            assert!(
+                base64_client.try_json(&path).await == Some(expected),
+                "{path}"
+            );
+        }
     }
 }

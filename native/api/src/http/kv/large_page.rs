@@ -4,7 +4,7 @@
 //! in.
 
 use super::list::without_items;
-use super::{fits, item, json_length};
+use super::{Binary, fits, item, json_length};
 use crate::encoding::chunks::{self, coalesce};
 use crate::http::response::HttpResult;
 use crate::limits::LIST_BYTES;
@@ -17,6 +17,7 @@ use raftwerk_net::background;
 use raftwerk_net::budget::Reservation;
 use raftwerk_net::grpc::Chunks;
 use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use serde::Serialize;
 use std::iter::{from_fn, once};
 
@@ -24,8 +25,8 @@ use std::iter::{from_fn, once};
 const STEP: usize = 6 << 10;
 
 /// Streams a page.
-pub async fn respond(page: Page) -> HttpResult {
-    let measured = background::run(move || encode(page)).await;
+pub async fn respond(page: Page, revisions: Vec<RangeRevision>, binary: Binary) -> HttpResult {
+    let measured = background::run(move || encode(page, revisions, binary)).await;
     let (length, parts) = measured.map_err(|_| ApiError::stopping())?;
     let headers = [
         (
@@ -42,40 +43,73 @@ pub async fn respond(page: Page) -> HttpResult {
 }
 
 /// The length and chunks of as much of a page as fits in a response.
-fn encode(mut page: Page) -> (usize, impl Iterator<Item = Bytes>) {
+fn encode(
+    mut page: Page,
+    revisions: Vec<RangeRevision>,
+    binary: Binary,
+) -> (usize, impl Iterator<Item = Bytes>) {
     let mut left = LIST_BYTES;
-    let lengths = page.items.iter().map(|kv| json_length(&item(kv)));
+    let lengths = page.items.iter().map(|kv| item_length(kv, binary));
     let lengths: Vec<usize> = lengths
         .take_while(|bytes| fits(*bytes, &mut left))
         .collect();
     // Encode the page with an empty item list, and split that text where the items belong.
-    let mut suffix = json(&without_items(&page, lengths.len()));
+    let mut suffix = json(&ListPage {
+        revisions,
+        ..without_items(&page, lengths.len())
+    });
     // `json_length` counts a comma for every item, but the first item has none.
     let length = suffix.len() + lengths.iter().sum::<usize>().saturating_sub(1);
     let prefix = cut_after(&mut suffix, r#""items":["#);
     page.items.truncate(lengths.len());
-    let items = page.items.into_iter().enumerate().flat_map(|(index, kv)| {
-        let comma = (index > 0).then_some(Bytes::from_static(b","));
-        comma.into_iter().chain(item_parts(kv))
-    });
+    let items = page
+        .items
+        .into_iter()
+        .enumerate()
+        .flat_map(move |(index, kv)| {
+            let comma = (index > 0).then_some(Bytes::from_static(b","));
+            comma.into_iter().chain(item_parts(kv, binary))
+        });
     (length, once(prefix).chain(items).chain([suffix]))
 }
 
+/// The JSON form of an item, with empty strings in place of its value.
+fn without_value(kv: &KeyValue) -> Item {
+    let mut empty = item(&KeyValue {
+        value: Payload::default(),
+        ..kv.clone()
+    });
+    if str::from_utf8(&kv.value).is_err() {
+        empty.lossy = true;
+        empty.value_base64 = Some(String::new());
+    }
+    empty
+}
+
+/// Like [`json_length`], but computes the length of the base64 instead of producing it.
+fn item_length(kv: &KeyValue, binary: Binary) -> usize {
+    let mut item = without_value(kv);
+    let is_text = item.value_base64.is_none();
+    if is_text || binary == Binary::WithText {
+        item.value = String::from_utf8_lossy(&kv.value).into_owned();
+    }
+    let base64_length = 4 * kv.value.len().div_ceil(3);
+    json_length(&item) + if is_text { 0 } else { base64_length }
+}
+
 /// Encodes one item in chunks: serde's output for an empty value, with the real value spliced in.
-fn item_parts(mut kv: KeyValue) -> Chunks {
-    if kv.value.len() <= STEP {
+fn item_parts(kv: KeyValue, binary: Binary) -> Chunks {
+    let is_text = str::from_utf8(&kv.value).is_ok();
+    if is_text && kv.value.len() <= STEP {
         return Box::new(once(json(&item(&kv))));
     }
-    let value = std::mem::take(&mut kv.value);
-    let mut empty = item(&kv);
-    let is_text = str::from_utf8(&value).is_ok();
-    empty.lossy |= !is_text;
-    empty.value_base64 = (!is_text).then(String::new);
     // `rest` starts as `{..,"value":"",..}`, and for a binary value it also has
     // `"value_base64":""`. Cut it after each opening quote, and insert the chunks of the value
     // there.
-    let mut rest = json(&empty);
-    let start = once(cut_after(&mut rest, r#""value":""#)).chain(escaped(value.clone()));
+    let mut rest = json(&without_value(&kv));
+    let value = kv.value;
+    let text = (is_text || binary == Binary::WithText).then(|| escaped(value.clone()));
+    let start = once(cut_after(&mut rest, r#""value":""#)).chain(text.into_iter().flatten());
     if is_text {
         return Box::new(start.chain([rest]));
     }
@@ -121,7 +155,7 @@ fn cut_after(text: &mut Bytes, field: &str) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::kv::list::to_json_page;
+    use crate::http::kv::item_as;
 
     /// The values are empty, escaped, split inside a character, binary, and too large for the page.
     #[test]
@@ -131,6 +165,7 @@ mod tests {
             "a\"é€😀\n".repeat(STEP).into_bytes(),
             format!("x{}", "😀".repeat(STEP)).into_bytes(),
             [0x80, 0x80, 0x80, 0x80, 0xf0, 0x9f, 0].repeat(STEP),
+            vec![0xff, b'"'],
             vec![0; LIST_BYTES / 5],
         ];
         let items = values.map(|value| KeyValue {
@@ -147,13 +182,20 @@ mod tests {
             more: false,
             revision: 9,
         };
-        let expected = to_json_page(&page);
-        assert!(expected.more && expected.items.len() == 4);
-        let (length, parts) = encode(page);
-        let parts: Vec<Bytes> = parts.collect();
-        // Escaping expands a byte to at most six.
-        assert!(parts.iter().all(|part| part.len() <= 6 * STEP));
-        assert!(parts.concat() == json(&expected));
-        assert_eq!(length, json(&expected).len());
+        for binary in [Binary::WithText, Binary::Base64Only] {
+            let range = "users".to_string();
+            let revisions = vec![RangeRevision { range, revision: 3 }];
+            let expected = ListPage {
+                items: Vec::from_iter(page.items[..5].iter().map(|kv| item_as(kv, binary))),
+                revisions: revisions.clone(),
+                ..without_items(&page, 5)
+            };
+            let (length, parts) = encode(page.clone(), revisions, binary);
+            let parts: Vec<Bytes> = parts.collect();
+            // Escaping expands a byte to at most six.
+            assert!(parts.iter().all(|part| part.len() <= 6 * STEP));
+            assert!(expected.more && parts.concat() == json(&expected));
+            assert_eq!(length, json(&expected).len());
+        }
     }
 }

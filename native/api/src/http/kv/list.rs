@@ -1,6 +1,6 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
-use super::{large_page, limit_of, merged, read_path, take_fitting};
+use super::{Binary, item_as, large_page, limit_of, merged, read_path};
 use crate::auth::lease_token::LeaseToken;
 use crate::encoding::bytes;
 use crate::encoding::json::json;
@@ -8,19 +8,19 @@ use crate::http::call::HttpCall;
 use crate::http::lease_token::check_queue;
 use crate::http::query::{self, QueryParams};
 use crate::http::response::{HttpResult, with_range_header, with_read_headers};
-use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::limits::JSON_BODY_BYTES;
 use crate::service::errors::rejected;
 use crate::service::group::{GroupHandle, RequestContext, Served};
 use crate::service::groups::{GroupRouter, across_ranges};
 use crate::service::{Context, Lookup, Operation, json_bound};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, StatusCode};
+use axum::http::{HeaderMap, Request, StatusCode, header};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Page, Payload, Range};
 use raftwerk_net::limits::BUDGET_MEDIUM;
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::client::ListPage;
+use raftwerk_wire::client::{JSON_WITH_BASE64, ListPage, RangeRevision};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, check_name};
 use std::collections::BTreeMap;
@@ -72,17 +72,40 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         lease_token: call.lease_token,
     };
     let (_, listed) = groups.request(&call, &listing).await?;
+    let binary = binary_form(&call.headers);
     match listed {
-        Listed::Merged(merged) => Ok(json(StatusCode::OK, &merged.page)),
+        Listed::Merged(merged) => respond(merged.page, merged.revisions, binary).await,
         Listed::Single(group, found) => {
             let (page, served) = found.split();
-            let response = match json_bound(&page.items) {
-                ..=BUDGET_MEDIUM => json(StatusCode::OK, &to_json_page(&page)),
-                _ => large_page::respond(page).await?,
-            };
+            let response = respond(page, Vec::new(), binary).await?;
             with_range_header(&group, Ok(with_read_headers(&served, response, path)))
         }
     }
+}
+
+/// The form of binary values that the `Accept` header selects.
+fn binary_form(headers: &HeaderMap) -> Binary {
+    let wanted = || JSON_WITH_BASE64.split(';').map(str::trim);
+    let is_wanted = |media_type: &str| media_type.split(';').map(str::trim).eq(wanted());
+    let values = headers.get_all(header::ACCEPT).iter();
+    let mut types = values.flat_map(|value| value.to_str().unwrap_or_default().split(','));
+    match types.any(is_wanted) {
+        true => Binary::Base64Only,
+        false => Binary::WithText,
+    }
+}
+
+/// Sends as much of a page as fits in a response.
+async fn respond(page: Page, revisions: Vec<RangeRevision>, binary: Binary) -> HttpResult {
+    if json_bound(&page.items) > BUDGET_MEDIUM {
+        return large_page::respond(page, revisions, binary).await;
+    }
+    let page = ListPage {
+        items: Vec::from_iter(page.items.iter().map(|kv| item_as(kv, binary))),
+        revisions,
+        ..without_items(&page, page.items.len())
+    };
+    Ok(json(StatusCode::OK, &page))
 }
 
 /// A page from one group, or from several.
@@ -120,19 +143,19 @@ impl Operation for Listing {
     }
 
     fn response_bytes(reply: &Listed) -> usize {
-        match reply {
-            Listed::Merged(merged) => merged.bytes,
-            Listed::Single(group, page) => match json_bound(&page.result.items) {
-                bytes @ ..=BUDGET_MEDIUM => bytes,
-                // A large page is streamed, so only values copied from another node take memory.
-                _ if page.node == group.node.id => 0,
-                _ => page
-                    .result
-                    .items
-                    .iter()
-                    .map(|kv| kv.key.len() + kv.value.len())
-                    .sum(),
-            },
+        let (page, is_local) = match reply {
+            Listed::Merged(merged) => (&merged.page, false),
+            Listed::Single(group, found) => (&found.result, found.node == group.node.id),
+        };
+        match json_bound(&page.items) {
+            bytes @ ..=BUDGET_MEDIUM => bytes,
+            // A large page is streamed, so only values copied from another node take memory.
+            _ if is_local => 0,
+            _ => page
+                .items
+                .iter()
+                .map(|kv| kv.key.len() + kv.value.len())
+                .sum(),
         }
     }
 }
@@ -169,14 +192,6 @@ pub async fn read(
     };
     served.revision = page.revision;
     Ok(served.with(page))
-}
-
-/// As much of a page as fits in a response.
-pub fn to_json_page(page: &Page) -> ListPage {
-    let mut bytes_left = LIST_BYTES;
-    let items = take_fitting(&page.items, &mut bytes_left);
-    let rest = without_items(page, items.len());
-    ListPage { items, ..rest }
 }
 
 /// The JSON page without its items. `more` and `next` assume that the first `count` items are sent.

@@ -1,61 +1,63 @@
 //! Merges one page of keys from several groups. Ranges are disjoint and ordered, and `main` owns
 //! the gaps between them. Each group is read at its own revision.
 
-use super::json_length;
 use super::list::{self, Listing};
-use crate::encoding::bytes;
 use crate::limits::LIST_BYTES;
 use crate::service::Context;
+use raftwerk_kv::{KeyValue, Page, Payload};
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::client::{Item, ListPage, RangeRevision};
+use raftwerk_wire::client::RangeRevision;
 use std::collections::BTreeMap;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// Merging copies keys and values. Beyond this many bytes, a request needs a permit.
+/// Keys and values from other nodes are copies. Beyond this many bytes, a request needs a permit.
 const SMALL_MERGE_BYTES: usize = 32 << 10;
 
-/// A merged page, and the length of its JSON.
+/// A merged page. Its JSON may not fit in one response.
 pub struct Merged {
-    pub page: ListPage,
-    pub bytes: usize,
+    pub page: Page,
+    pub revisions: Vec<RangeRevision>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// Accumulates the smallest keys seen so far, within the page limits.
 #[derive(Default)]
 struct Merger {
-    items: BTreeMap<Vec<u8>, Item>,
+    items: BTreeMap<Payload, KeyValue>,
     bytes: usize,
     /// The page must end at this key, because later keys were not read or do not fit.
-    last_key_of_page: Option<Vec<u8>>,
+    last_key_of_page: Option<Payload>,
+}
+
+fn memory(item: &KeyValue) -> usize {
+    size_of::<KeyValue>() + item.key.len() + item.value.len()
 }
 
 impl Merger {
-    fn add(&mut self, page: ListPage, limit: usize) {
-        let key = |item: &Item| {
-            bytes::decode_field(&item.key, item.key_base64.as_deref()).unwrap_or_default()
-        };
+    fn add(&mut self, page: Page, limit: usize) {
         // If this group has more keys, the merged page must end at the last one that was read.
         // Otherwise the next page would skip the unread keys.
-        let last = page.items.last().filter(|_| page.more).map(key);
-        self.end_no_later_than(last);
+        let last = page.items.last().filter(|_| page.more);
+        self.end_no_later_than(last.map(|item| item.key.clone()));
         for item in page.items {
-            self.bytes += json_length(&item);
-            self.items.entry(key(&item)).or_insert(item);
+            self.items.entry(item.key.clone()).or_insert_with(|| {
+                self.bytes += memory(&item);
+                item
+            });
         }
         // Drop the largest keys until the page fits. It then ends at the last remaining key.
         while let Some((last, item)) = self.items.last_key_value()
             && self.items.len() > 1
             && (self.items.len() > limit || self.bytes > LIST_BYTES || self.is_beyond(last))
         {
-            self.bytes -= json_length(item);
+            self.bytes -= memory(item);
             self.items.pop_last();
             let last = self.items.keys().next_back().cloned();
             self.end_no_later_than(last);
         }
     }
 
-    fn end_no_later_than(&mut self, key: Option<Vec<u8>>) {
+    fn end_no_later_than(&mut self, key: Option<Payload>) {
         self.last_key_of_page = self.last_key_of_page.take().into_iter().chain(key).min();
     }
 
@@ -87,33 +89,26 @@ pub async fn page(
         }
         let (group, origin) = cx.group_to_read(name).await?;
         let found = list::read(&group, origin, listing).await?.result;
-        let bytes: usize = found
-            .items
-            .iter()
-            .map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len())
-            .sum();
+        let bytes: usize = found.items.iter().map(memory).sum();
         if merger.bytes + bytes > SMALL_MERGE_BYTES && permit.is_none() {
             let permits = cx.groups.node.permits.large_merges.clone();
             permit = permits.acquire_owned().await.ok();
         }
-        let page = list::to_json_page(&found);
         revisions.push(RangeRevision {
             range: name.clone(),
-            revision: page.revision,
+            revision: found.revision,
         });
-        merger.add(page, listing.limit);
+        merger.add(found, listing.limit);
     }
-    let page = ListPage {
+    let page = Page {
         more: merger.last_key_of_page.is_some(),
-        next: merger.last_key_of_page.as_deref().map(bytes::cursor),
         items: merger.items.into_values().collect(),
         // The groups have no common revision, so `revisions` lists one for each.
         revision: 0,
-        revisions,
     };
     Ok(Merged {
         page,
-        bytes: merger.bytes,
+        revisions,
         _permit: permit,
     })
 }

@@ -72,7 +72,10 @@ fields.
 | `stale` | The receiving node, immediately | May be out of date |";
 
 const LIST: &str = "\
-A page is also limited to 4 MiB. While `more` is true, pass `next` unchanged to get the next page.";
+A page is also limited to 4 MiB. While `more` is true, pass `next` unchanged to get the next page.
+
+With the header `Accept: application/json; binary=base64`, an item that has `value_base64` has an
+empty `value`. Such a page is smaller and faster.";
 
 const GET: &str = "\
 Returns the raw value, or 304 if `If-None-Match` matches the current ETag.";

@@ -69,7 +69,7 @@ impl Transport for Connection<'_> {
             endpoints = endpoints.in_range(range.parse().ok());
         }
         if !request.is_write {
-            endpoints = endpoints.read_only();
+            endpoints = endpoints.read_only().accepting_base64();
         }
         let method = if request.body.is_some() {
             Method::POST

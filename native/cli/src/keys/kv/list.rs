@@ -10,7 +10,7 @@ use crate::client::{ClientFlags, read_mode};
 use clap::{ArgGroup, Args};
 use raftwerk_wire::client::{Item, ListPage, ReadMode};
 use raftwerk_wire::encoding::percent_encode;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::IsTerminal;
 
@@ -69,6 +69,11 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
         (_, Some(after)) => format!("&after={}", percent_encode(&bytes(after, flags.base64)?)),
         _ => String::new(),
     };
+    // JSON output has both forms of a binary value.
+    let endpoints = match flags.client_flags.json {
+        true => endpoints,
+        false => &endpoints.accepting_base64(),
+    };
     let mut pages = Pages::new(endpoints, path, position, flags.revision);
     let mut remaining = match flags.limit {
         Some(limit) => limit,
@@ -102,7 +107,18 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
     })
 }
 
+/// Formats a page either as JSON or as text.
 fn format_page(page: &ListPage, flags: &ListFlags) -> Result<Output, Failure> {
+    let mut output = Output::default();
+    if flags.client_flags.json {
+        output.json = to_json(page, flags);
+    } else {
+        output.plain = to_text(page, flags)?.into_bytes();
+    }
+    Ok(output)
+}
+
+fn to_text(page: &ListPage, flags: &ListFlags) -> Result<String, Failure> {
     let max_chars = if std::io::stdout().is_terminal() {
         MAX_TERMINAL_CHARS
     } else {
@@ -118,6 +134,10 @@ fn format_page(page: &ListPage, flags: &ListFlags) -> Result<Output, Failure> {
         }
         plain.push('\n');
     }
+    Ok(plain)
+}
+
+fn to_json(page: &ListPage, flags: &ListFlags) -> Value {
     let mut json = json!(page);
     if flags.keys
         && let Some(items) = json["items"].as_array_mut()
@@ -126,11 +146,7 @@ fn format_page(page: &ListPage, flags: &ListFlags) -> Result<Output, Failure> {
             item.retain(|field, _| !matches!(field.as_str(), "value" | "value_base64"));
         }
     }
-    Ok(Output {
-        json,
-        plain: plain.into_bytes(),
-        note: None,
-    })
+    json
 }
 
 /// Decodes an item's key.

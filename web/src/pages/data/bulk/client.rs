@@ -8,7 +8,7 @@ use crate::source::live::http::send_large;
 use crate::source::live::requests::{self, describe_problem, problem};
 use gloo_timers::callback::Interval;
 use raftwerk_bulk::{Phase, Progress, Request, Response, Transport};
-use raftwerk_wire::client::Problem;
+use raftwerk_wire::client::{JSON_WITH_BASE64, Problem};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::Cell;
@@ -78,7 +78,8 @@ impl Transport for Client {
             self.0.writer.send(&http).await
         } else {
             let range = request.range.as_deref().map(|range| (HEADER_RANGE, range));
-            send_large(&http, range.as_slice()).await
+            let headers = Vec::from_iter(range.into_iter().chain([("accept", JSON_WITH_BASE64)]));
+            send_large(&http, &headers).await
         };
         self.0.slice_start.set(real_now());
         let reply = reply.map_err(|err| Problem::new(ErrorKind::OutcomeUnknown, err))?;
