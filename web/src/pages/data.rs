@@ -386,13 +386,14 @@ impl Data {
 
     fn start_polling(&mut self, ctx: &Context<Data>, delay: f64) {
         let query = &self.query;
-        let mut params = format!("&show={}", query.effective_mode().parameter());
+        let mut search = String::new();
         if !query.search.is_empty() {
             let find = encode_bytes(&bytes::unescape_key(&query.search));
-            params += &format!("&contains={find}&values={}", query.searches_values);
+            search = format!("&contains={find}&values={}", query.searches_values);
         }
         let cursor = query.page_starts.last().map(|start| start.cursor.clone());
-        let request = Query::list(&query.prefix, &params, cursor);
+        let show = query.effective_mode().parameter();
+        let request = Query::list(&query.prefix, show, &search, cursor);
         self.poll_handle = Some(request.poll(delay, ctx.link().callback(Msg::Response)));
     }
 

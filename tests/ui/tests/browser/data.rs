@@ -301,6 +301,20 @@ async fn large_folder_is_fetched_one_page_at_a_time() -> Result<()> {
 }
 
 #[tokio::test]
+async fn search_is_repeated_only_after_a_change() -> Result<()> {
+    let (_node, url, browser) = open_single_node().await?;
+    fill(&browser, "data-find", "town").await?;
+    let requests = "const requests = part => performance.getEntriesByType('resource') \
+        .filter(one => one.name.includes(part)).length;";
+    let polled = format!("{requests} return requests('browse?limit=1&') >= 2");
+    browser.wait_for(&polled).await?;
+    let searches = format!("{requests} return requests('contains=town')");
+    ensure!(browser.script(&searches).await? == 1);
+    cli(&url, &["put", "town", "Thun"])?;
+    wait_for_keys(&browser, &["town"]).await
+}
+
+#[tokio::test]
 async fn user_sees_only_readable_keys() -> Result<()> {
     let (_play, url, browser) = open(cluster()?).await?;
     for key in ["team/ada/1", "team/bob/1", "team/bob/2"] {

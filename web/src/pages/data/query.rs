@@ -1,5 +1,7 @@
 //! The Data tab's queries, which are fetched once or polled.
 //!
+//! A polled search is repeated only if a cheap query shows that the store has changed.
+//!
 //! If no quorum confirms a read, the node's local copy is shown and marked as stale.
 
 use super::bytes::decode;
@@ -7,8 +9,10 @@ use crate::base::browser::{document, real_now};
 use crate::base::text::t;
 use crate::source::live::http::send_to_range;
 use crate::source::live::requests::{Reply, Request, describe_problem, encode_bytes, problem};
+use raftwerk_wire::client::RangeRevision;
 use raftwerk_wire::problem::ErrorKind;
 use serde::Deserialize;
+use std::mem::take;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use yew::Callback;
@@ -63,7 +67,7 @@ impl Entry {
     /// Fills in `name` and `data`. The server sends each as text or as base64.
     fn decoded(mut self) -> Rc<Entry> {
         let to_bytes = |text: &mut String, base64: Option<String>| {
-            let text = std::mem::take(text);
+            let text = take(text);
             base64.map_or(text.into_bytes(), |base64| decode(&base64))
         };
         self.name = to_bytes(&mut self.key, self.key_base64.take());
@@ -105,11 +109,37 @@ pub struct Page {
     /// A lease's remaining TTL.
     pub seconds: u64,
     pub granted_seconds: u64,
+    /// These move to a [`StoreState`], so that a write to other keys leaves the page equal.
+    revision: u64,
+    revisions: Vec<RangeRevision>,
     #[serde(skip)]
     pub range: Option<String>,
     /// The node that served a stale read, if no quorum confirmed it.
     #[serde(skip)]
     pub stale: Option<String>,
+}
+
+/// What a list reports about its prefix, with or without a search.
+#[derive(PartialEq)]
+struct StoreState {
+    revision: u64,
+    revisions: Vec<RangeRevision>,
+    /// A compaction or a change of permissions alters this without a new revision.
+    keys: u64,
+    restricted: bool,
+    stale: Option<String>,
+}
+
+impl StoreState {
+    fn take_from(page: &mut Page) -> StoreState {
+        StoreState {
+            revision: take(&mut page.revision),
+            revisions: take(&mut page.revisions),
+            keys: page.keys,
+            restricted: page.restricted,
+            stale: page.stale.clone(),
+        }
+    }
 }
 
 /// A failed query.
@@ -136,10 +166,15 @@ impl QueryError {
 
 pub type QueryResult = Result<Rc<Page>, QueryError>;
 
+/// A page, and the state of the store from which it was read.
+type Fetched = (Rc<Page>, StoreState);
+
 /// A read request of the Data tab.
 #[derive(Default)]
 pub struct Query {
     path: String,
+    /// For a search, the path of a list that reports the [`StoreState`] without searching.
+    state_path: Option<String>,
     /// Whether to fall back to a stale read without a quorum.
     allows_stale: bool,
     cursor: Option<String>,
@@ -149,12 +184,13 @@ pub struct Query {
 }
 
 impl Query {
-    /// Lists a page of entries. `params` holds extra query parameters.
+    /// Lists a page of entries. `search` holds the query parameters of a search, or is empty.
     #[must_use]
-    pub fn list(prefix: &[u8], params: &str, cursor: Option<String>) -> Query {
-        let prefix = encode_bytes(prefix);
+    pub fn list(prefix: &[u8], show: &str, search: &str, cursor: Option<String>) -> Query {
+        let params = format!("prefix={}&show={show}", encode_bytes(prefix));
         Query {
-            path: format!("v1/browse?limit={PAGE_SIZE}&prefix={prefix}{params}"),
+            path: format!("v1/browse?limit={PAGE_SIZE}&{params}{search}"),
+            state_path: (!search.is_empty()).then(|| format!("v1/browse?limit=1&{params}")),
             allows_stale: true,
             cursor,
             ..Query::default()
@@ -202,18 +238,30 @@ impl Query {
     /// Fetches one page. The server limits the work per search request, so it may return too few
     /// entries. While the query is being polled, further requests then fill the page.
     pub async fn fetch(&self) -> QueryResult {
-        let mut page = self.read(self.cursor.as_deref()).await?;
+        Ok(self.refresh(None).await?.0)
+    }
+
+    /// Like [`Query::fetch`], but returns the `last` result of a search if that is still current.
+    async fn refresh(&self, last: Option<Fetched>) -> Result<Fetched, QueryError> {
+        if let (Some(path), Some((page, state))) = (&self.state_path, last)
+            && state == StoreState::take_from(&mut self.read(path, None).await?)
+        {
+            return Ok((page, state));
+        }
+        let mut page = self.read(&self.path, self.cursor.as_deref()).await?;
+        // The first response has the oldest state, so a write during the search is noticed later.
+        let state = StoreState::take_from(&mut page);
         for _ in 1..MAX_REQUESTS_PER_PAGE {
             let is_short = page.next.is_some() && page.entries.len() < PAGE_SIZE;
             if !is_short || !self.is_polled() {
                 break;
             }
-            let mut rest = self.read(page.next.as_deref()).await?;
+            let mut rest = self.read(&self.path, page.next.as_deref()).await?;
             page.entries.append(&mut rest.entries);
             page.more = rest.more;
             page.next = rest.next;
         }
-        Ok(Rc::new(page))
+        Ok((Rc::new(page), state))
     }
 
     fn is_polled(&self) -> bool {
@@ -221,8 +269,7 @@ impl Query {
     }
 
     /// Sends one request, and retries as a stale read if needed.
-    async fn read(&self, cursor: Option<&str>) -> Result<Page, QueryError> {
-        let path = &self.path;
+    async fn read(&self, path: &str, cursor: Option<&str>) -> Result<Page, QueryError> {
         let mut is_stale = false;
         let cursor = cursor.map_or(String::new(), |cursor| format!("&next={cursor}"));
         let reply = loop {
@@ -244,7 +291,7 @@ impl Query {
             status: reply.status,
             message: t!("data.invalid_response").to_string(),
         })?;
-        let items = std::mem::take(&mut page.items).into_iter();
+        let items = take(&mut page.items).into_iter();
         page.entries = items.map(Entry::decoded).collect();
         page.stale = is_stale.then(|| reply.node.unwrap_or_default());
         page.range = reply.range;
@@ -272,6 +319,7 @@ impl Query {
         wasm_bindgen_futures::spawn_local(async move {
             let mut pause = delay;
             let mut is_first = true;
+            let mut last = None;
             loop {
                 sleep(Duration::from_millis(pause as u64)).await;
                 if !self.is_polled() {
@@ -283,7 +331,10 @@ impl Query {
                     continue;
                 }
                 let start = real_now();
-                let result = self.fetch().await;
+                let result = self.refresh(last.take()).await.map(|fetched| {
+                    let (page, _) = last.insert(fetched);
+                    Rc::clone(page)
+                });
                 if !self.is_polled() {
                     return;
                 }
