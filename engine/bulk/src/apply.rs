@@ -7,9 +7,9 @@ use crate::read::{Found, get_batch};
 use crate::requests::{self, decode, send};
 use crate::space::Budget;
 use crate::transport::Meter;
-use crate::{Bytes, Change, Error, Phase, Plan, Stored, Transport};
+use crate::{Change, Error, Phase, Plan, Transport};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::transaction::{StepResult, Txn, TxnResult};
+use raftwerk_wire::transaction::{Txn, TxnResult};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How much of a plan was applied.
@@ -23,53 +23,13 @@ pub struct Outcome {
     pub error: Option<Error>,
     /// The revision of each committed transaction, unless its response was lost.
     pub(crate) revisions: Vec<Option<u64>>,
-    /// The values that forced deletions removed, or `None` if another client was first.
-    deleted: BTreeMap<Bytes, Option<Stored>>,
 }
 
 impl Outcome {
     /// The changes to pass to [`crate::Operation::Undo`].
     #[must_use]
     pub fn undoable(&self, plan: &Plan) -> Vec<Change> {
-        let mut changes = plan.changes[..self.applied + self.unknown].to_vec();
-        for change in &mut changes {
-            if let Some(stored) = self.deleted.get(&change.key) {
-                change.before.clone_from(stored);
-            }
-        }
-        changes
-    }
-
-    /// Records what a transaction of forced deletions removed. Each is a read and a delete.
-    fn record_deleted(&mut self, changes: &[Change], results: &[StepResult]) -> Result<(), Error> {
-        // After a lost response, a key may be missing because of the earlier attempt. One key that has
-        // survived since the preview rules that out. In doubt, the old value must stay restorable.
-        let mut is_first_execution = self.unknown == 0;
-        let mut found = Found::default();
-        let mut missing = Vec::new();
-        for (change, steps) in changes.iter().zip(results.chunks(2)) {
-            let [
-                StepResult::Read { items, .. },
-                StepResult::Delete { deleted },
-            ] = steps
-            else {
-                continue;
-            };
-            if *deleted == 0 {
-                missing.push((change.key.clone(), None));
-            }
-            for (item, before) in items.iter().zip(&change.before) {
-                is_first_execution |= item.create_revision <= before.revision;
-                found.insert_item(item)?;
-            }
-        }
-        if is_first_execution {
-            self.deleted.extend(missing);
-        }
-        let found = found.keys.into_iter();
-        self.deleted
-            .extend(found.map(|(key, stored)| (key, Some(stored))));
-        Ok(())
+        plan.changes[..self.applied + self.unknown].to_vec()
     }
 }
 
@@ -100,10 +60,8 @@ async fn run(transport: &impl Transport, plan: &Plan, outcome: &mut Outcome) -> 
         }
         check_copies(transport, changes).await?;
         let result = commit(transport, changes, &mut outcome.unknown).await?;
-        let recorded = outcome.record_deleted(changes, &result.results);
         outcome.applied = batch.changes.end;
         outcome.unknown = 0;
-        recorded?;
         outcome
             .revisions
             .push(result.succeeded.then_some(result.revision));
@@ -143,19 +101,11 @@ async fn commit(
 ) -> Result<TxnResult, Error> {
     let mut txn = Txn::default();
     for Change {
-        key,
-        before,
-        after,
-        is_forced,
-        ..
+        key, before, after, ..
     } in changes
     {
         let revision = before.as_ref().map_or(0, |stored| stored.revision);
-        if *is_forced {
-            txn.then.push(requests::get(key));
-        } else {
-            txn.conditions.push(requests::has_revision(key, revision));
-        }
+        txn.conditions.push(requests::has_revision(key, revision));
         txn.then.push(match after {
             Some(value) => requests::put(key, value, None),
             None => requests::delete(key),

@@ -53,13 +53,8 @@ impl Load {
     /// Adds a change, and returns whether the transaction is still within the server's limits.
     fn add(&mut self, change: &Change) -> bool {
         self.operations += 1;
-        // The key also appears in a condition or read.
+        // The key also appears in a condition.
         self.bytes += 2 * change.key.len() + value_bytes(change);
-        if change.is_forced {
-            // The response must hold the deleted value.
-            self.operations += 1;
-            self.bytes += change.old_value().map_or(0, |value| value.len());
-        }
         self.space += change.request_bytes().max(change.freed_bytes());
         self.operations <= MAX_OPERATIONS && self.bytes <= MAX_TRANSACTION_BYTES
     }

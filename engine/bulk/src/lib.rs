@@ -42,7 +42,7 @@ pub use file::{
 };
 pub use plan::{Change, Kind, Operation, Plan, Selection, plan};
 pub use read::{Found, Stored};
-pub use requests::conditional_put;
+pub use requests::conditional_write;
 pub use transport::{Phase, Progress, Request, Response, Transport};
 pub use verify::{Drift, verify};
 

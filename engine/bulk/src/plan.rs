@@ -31,8 +31,6 @@ pub enum Operation {
     Rename(Selection, Destination),
     /// Deletes keys, including leased ones.
     Delete(Selection),
-    /// Deletes the keys of the preview even if they are written in the meantime.
-    ForceDelete(Selection),
     /// Reverts these changes, which are in the order of their application.
     Undo(Vec<Change>),
 }
@@ -61,11 +59,21 @@ pub struct Change {
     pub(crate) moved_to: Option<Bytes>,
     /// The source, if this change writes the copy of a rename.
     pub(crate) moved_from: Option<Bytes>,
-    /// Whether this deletion applies to any revision of the key.
-    pub(crate) is_forced: bool,
 }
 
 impl Change {
+    /// Deletes a key that has this state.
+    #[must_use]
+    pub fn deletion(key: Bytes, stored: Stored) -> Change {
+        Change {
+            key,
+            before: Some(stored),
+            after: None,
+            moved_to: None,
+            moved_from: None,
+        }
+    }
+
     /// What the change does.
     #[must_use]
     pub fn kind(&self) -> Kind {
@@ -76,7 +84,15 @@ impl Change {
         }
     }
 
-    pub(crate) fn old_value(&self) -> Option<&Bytes> {
+    /// Whether a rename keeps the old value under another key.
+    #[must_use]
+    pub fn is_moved(&self) -> bool {
+        self.moved_to.is_some()
+    }
+
+    /// The key's value during planning, if it existed.
+    #[must_use]
+    pub fn old_value(&self) -> Option<&Bytes> {
         self.before.as_ref().map(|stored| &stored.value)
     }
 }
@@ -160,14 +176,11 @@ pub async fn plan(transport: &impl Transport, operation: &Operation) -> Result<P
             .await?;
             plan.baseline.removed = selection;
         }
-        Operation::Delete(selection) | Operation::ForceDelete(selection) => {
+        Operation::Delete(selection) => {
             let mut meter = Meter::new(transport, Phase::Planning, None);
             plan.baseline.removed = selection.normalized();
             for (key, stored) in plan.baseline.removed.read(transport).await?.keys {
-                plan.changes.push(Change {
-                    is_forced: matches!(operation, Operation::ForceDelete(_)),
-                    ..deletion(key, stored, None)
-                });
+                plan.changes.push(Change::deletion(key, stored));
                 meter.count(0).await?;
             }
         }
@@ -239,8 +252,10 @@ async fn copy(
             plan.leased += 1;
             continue;
         }
-        let source = (sources == Sources::Delete)
-            .then(|| deletion(key.clone(), stored.clone(), Some(target.clone())));
+        let source = (sources == Sources::Delete).then(|| Change {
+            moved_to: Some(target.clone()),
+            ..Change::deletion(key.clone(), stored.clone())
+        });
         writes.push(target, stored.value.clone(), source)?;
     }
     writes.compare(transport, &destination.to, plan).await?;
@@ -310,17 +325,6 @@ fn check_keys_only(document: &Document, plan: &mut Plan) -> Result<(), Error> {
     }
     plan.warnings.push(t!("batch.empty_values").into());
     Ok(())
-}
-
-fn deletion(key: Bytes, stored: Stored, moved_to: Option<Bytes>) -> Change {
-    Change {
-        key,
-        before: Some(stored),
-        after: None,
-        moved_to,
-        moved_from: None,
-        is_forced: false,
-    }
 }
 
 impl Selection {
@@ -411,7 +415,6 @@ impl Writes {
                     key,
                     before,
                     after: Some(value),
-                    is_forced: false,
                     moved_to: None,
                     moved_from: source.as_ref().map(|source| source.key.clone()),
                 }),

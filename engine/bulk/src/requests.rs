@@ -64,13 +64,18 @@ pub fn has_revision(key: &[u8], revision: u64) -> Condition {
     }
 }
 
-/// A transaction that writes one key if it still has `revision`. Unlike a `PUT`, it can carry any
-/// value that the store holds.
+/// A transaction that writes one key, or deletes it for `None`, if it still has `revision`. Unlike a
+/// `PUT`, it can carry any key and value that the store holds.
 #[must_use]
-pub fn conditional_put(key: &[u8], value: &[u8], revision: u64, lease: Option<i64>) -> Request {
+pub fn conditional_write(
+    key: &[u8],
+    value: Option<&[u8]>,
+    revision: u64,
+    lease: Option<i64>,
+) -> Request {
     transaction(&Txn {
         conditions: vec![has_revision(key, revision)],
-        then: vec![put(key, value, lease)],
+        then: vec![value.map_or_else(|| delete(key), |value| put(key, value, lease))],
         otherwise: Vec::new(),
     })
 }

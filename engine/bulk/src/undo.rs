@@ -80,7 +80,6 @@ pub async fn undo(
                 after: change.old_value().cloned(),
                 moved_to: source_of.get(&change.key).copied().cloned(),
                 moved_from: None,
-                is_forced: false,
                 key: change.key,
             };
             let is_leased =

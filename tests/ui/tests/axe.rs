@@ -61,12 +61,14 @@ const FAILOVER_TEST: [(&str, &str); 3] = [
     ("#load", "#drill[data-state='kept']"),
 ];
 /// The states of a live cluster's Data tab, timeline and replay, in the same format.
-const LIVE: [(&str, &str); 14] = [
+const LIVE: [(&str, &str); 16] = [
     ("#tab-data", "[data-key='city']"),
     ("[data-key='city']", "#data-arm"),
     ("#data-arm", "#data-delete:enabled"),
     ("#data-versions li:first-child button", "#data-chosen ins"),
-    ("#data-delete", "#bulk-apply"),
+    ("#data-delete", "#data-confirm"),
+    ("#data-cancel", "#data-rename"),
+    ("#data-rename", "#bulk-preview"),
     ("#bulk-close", "#data-edit"),
     ("#data-edit", "#data-value"),
     ("[data-choice='Deleted']", ".data .nothing"),

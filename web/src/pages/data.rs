@@ -8,6 +8,7 @@
 mod bulk;
 mod bytes;
 mod change;
+mod conflict;
 mod diff;
 mod item;
 mod json;

@@ -389,39 +389,6 @@ async fn findings_survive_a_failure_to_read_the_destination() {
 }
 
 #[tokio::test]
-async fn forced_delete_spares_new_keys_and_its_undo_restores_the_last_value() {
-    let fixture = Fixture::new(100, &[]);
-    let delete = plan(&fixture, &Operation::ForceDelete(folder()))
-        .await
-        .unwrap();
-    fixture.run(&["put a/0000 last", "put a/new x"]);
-    let outcome = apply(&fixture, &delete).await;
-    assert_eq!(fixture.list(), "a/new=x ");
-    fixture
-        .complete(&Operation::Undo(outcome.undoable(&delete)))
-        .await;
-    assert!(fixture.list().starts_with("a/0000=last a/0001=v "));
-}
-
-#[tokio::test]
-async fn undo_of_a_forced_delete_restores_only_what_it_deleted() {
-    let fixture = Fixture::new(2, &[]);
-    let operation = Operation::ForceDelete(folder());
-    for is_response_lost in [false, true] {
-        let delete = plan(&fixture, &operation).await.unwrap();
-        if is_response_lost {
-            fixture.queue(Event::LoseResponse(&[]));
-        } else {
-            fixture.run(&["del a/0000"]);
-        }
-        let changes = apply(&fixture, &delete).await.undoable(&delete);
-        assert_eq!(fixture.list(), "");
-        fixture.complete(&Operation::Undo(changes)).await;
-        assert_eq!(fixture.list(), "a/0001=v ");
-    }
-}
-
-#[tokio::test]
 async fn import_that_needs_a_compaction_warns_and_succeeds() {
     let fixture = Fixture::with_quota();
     fixture.run(&["del a/00 --prefix --yes"]);

@@ -6,6 +6,8 @@
 //!                +-------- Failed <------+
 //! ```
 //!
+//! After a conflict, Writing returns to Preview with a new plan, and with the values that have changed.
+//!
 //! The app owns the [`Session`], so an operation continues while another tab is shown.
 
 mod changes;
@@ -13,6 +15,7 @@ mod client;
 mod history;
 pub mod panel;
 mod question;
+mod rejection;
 mod task;
 mod toolbar;
 mod writer;
@@ -20,6 +23,7 @@ mod writer;
 pub use history::undo_bar;
 pub use toolbar::{Row, key_buttons, toolbar};
 
+use super::query::Entry;
 use super::{unload, upload};
 use crate::base::handle::Handle;
 use crate::base::text::t;
@@ -31,8 +35,10 @@ use gloo_events::EventListener;
 use history::History;
 use question::Question;
 use raftwerk_bulk::{
-    Bytes, Destination, Document, Error, Export, MAX_FILE_BYTES, Outcome, Plan, escape_key,
+    Bytes, Change, Destination, Document, Error, Export, MAX_FILE_BYTES, Operation, Outcome, Plan,
+    Stored, escape_key,
 };
+use rejection::Rejection;
 use std::rc::Rc;
 use task::{Command, OldValues, Stage, Task};
 use yew::prelude::*;
@@ -67,8 +73,6 @@ enum Msg {
     SetTo(String),
     Choose(Destination),
     Preview,
-    /// Previews a delete that ignores later writes.
-    PreviewForced,
     SaveOldValues,
     Apply,
     Stop,
@@ -77,11 +81,22 @@ enum Msg {
     OldValuesExported(Result<Export, Error>),
     Parsed(Document),
     Planned(Rc<Plan>),
-    /// The writes have ended, with these warnings about their result.
-    Applied(Rc<Plan>, Outcome, Vec<String>),
+    Applied(Attempt),
+    /// The key's own panel has deleted it.
+    KeyDeleted(Change),
     /// Planning or exporting has failed.
     Failed(Error),
     BadFile(String),
+}
+
+/// The result of applying a plan.
+struct Attempt {
+    plan: Rc<Plan>,
+    outcome: Outcome,
+    /// How the result differs from the preview.
+    warnings: Vec<String>,
+    /// After a conflict, the plan for the keys as they are now.
+    replanned: Option<Rc<Plan>>,
 }
 
 fn send(bulk: &Bulk, msg: Msg) {
@@ -103,6 +118,17 @@ pub fn import(bulk: &Bulk, prefix: &[u8]) -> Callback<web_sys::File> {
     callback(bulk, move |file| {
         Msg::Open(Command::Import(file, prefix.clone()))
     })
+}
+
+/// Offers to undo the deletion of a key that had this version.
+pub fn record_deletion(bulk: &Bulk, version: &Entry) {
+    let stored = Stored {
+        value: version.data[..].into(),
+        revision: version.mod_revision,
+        is_leased: version.lease.is_some(),
+    };
+    let change = Change::deletion(version.name[..].into(), stored);
+    send(bulk, Msg::KeyDeleted(change));
 }
 
 /// Runs `work` in the background. Dropping the client cancels it and discards its result.
@@ -172,7 +198,6 @@ impl Session {
             Msg::Open(_) => Update::Focus("#bulk-to"),
             Msg::OpenUndo
             | Msg::Choose(_)
-            | Msg::PreviewForced
             | Msg::Preview
             | Msg::Apply
             | Msg::Close
@@ -180,9 +205,13 @@ impl Session {
             _ => Update::Redraw,
         };
         match (msg, &mut self.task) {
-            (Msg::Applied(plan, outcome, warnings), _) => {
-                return self.on_applied(&plan, &outcome, warnings);
+            (Msg::Applied(attempt), _) => return self.on_applied(attempt),
+            (Msg::KeyDeleted(change), None) => {
+                self.history.record_deletion(change);
+                return Update::Applied(None);
             }
+            // A task that was opened in the meantime may rely on the newest entry of the history.
+            (Msg::KeyDeleted(_), Some(_)) => {}
             (Msg::Stop, _) => self.stop(),
             // Replacing the task now would lose the outcome of its writes.
             _ if is_writing => {}
@@ -211,10 +240,6 @@ impl Session {
                 task.edit().set_destination(&destination);
                 task.stage = start_reading(bulk, task);
             }
-            (Msg::PreviewForced, Some(task)) => {
-                task.is_forced = true;
-                task.stage = start_reading(bulk, task);
-            }
             (Msg::SaveOldValues, Some(task)) => {
                 if let Stage::Preview(plan) = &task.stage {
                     task.old_values = start_saving(bulk, plan.clone());
@@ -236,8 +261,8 @@ impl Session {
                 task.stage = Stage::Preview(plan);
             }
             (Msg::Apply, Some(task)) => {
-                if let Stage::Preview(plan) = &task.stage {
-                    task.stage = start_writing(bulk, plan.clone());
+                if let (Stage::Preview(plan), Some(operation)) = (&task.stage, task.operation()) {
+                    task.stage = start_writing(bulk, operation, plan.clone());
                 }
             }
             (Msg::Exported(export), Some(task)) => {
@@ -256,12 +281,18 @@ impl Session {
         }
     }
 
-    fn on_applied(&mut self, plan: &Plan, outcome: &Outcome, warnings: Vec<String>) -> Update {
+    fn on_applied(&mut self, attempt: Attempt) -> Update {
+        let Attempt {
+            plan,
+            outcome,
+            warnings,
+            replanned,
+        } = attempt;
         let mut task = self.task.take().expect("a task stays open while it writes");
         let has_written = outcome.applied + outcome.unknown > 0;
         if !matches!(task.command, Command::Undo(_)) {
             self.history
-                .record(&task, outcome.undoable(plan), outcome, warnings);
+                .record(&task, outcome.undoable(&plan), &outcome, warnings);
         } else if outcome.error.is_none() {
             let origin = self.history.last().and_then(|entry| entry.origin.clone());
             self.history.pop();
@@ -286,18 +317,24 @@ impl Session {
             ),
         };
         let message = format!("{}\n{extent}", t!("bulk.failed", cause));
-        task.stage = match (&task.command, cause) {
-            (Command::Delete(_), Error::Conflict(_)) => Stage::Contended(message),
-            _ => Stage::Failed(message),
+        task.rejection = replanned
+            .as_ref()
+            .and_then(|current| Rejection::new(&message, &plan, current));
+        task.old_values = OldValues::NotSaved;
+        let focus;
+        (task.stage, focus) = match replanned.filter(|_| task.rejection.is_some()) {
+            Some(current) => (Stage::Preview(current), "#data-conflict"),
+            None => (Stage::Failed(message), "#bulk-again"),
         };
         self.task = Some(task);
-        Update::Focus("#bulk-again")
+        Update::Focus(focus)
     }
 }
 
 /// Starts the task's next step that changes nothing: planning, parsing its file, or exporting.
 fn start_reading(bulk: &Bulk, task: &mut Task) -> Stage {
     task.complete_destination();
+    task.rejection = None;
     task.old_values = OldValues::NotSaved;
     Stage::Reading(match (task.operation(), task.command.clone()) {
         (Some(operation), _) => spawn(bulk, async move |client| {
@@ -322,7 +359,7 @@ fn start_reading(bulk: &Bulk, task: &mut Task) -> Stage {
     })
 }
 
-fn start_writing(bulk: &Bulk, plan: Rc<Plan>) -> Stage {
+fn start_writing(bulk: &Bulk, operation: Operation, plan: Rc<Plan>) -> Stage {
     Stage::Writing(spawn(bulk, async move |client| {
         let outcome = raftwerk_bulk::apply(client, &plan).await;
         let mut warnings = Vec::new();
@@ -332,7 +369,16 @@ fn start_writing(bulk: &Bulk, plan: Rc<Plan>) -> Stage {
                 Err(cause) => vec![t!("bulk.unchecked", cause)],
             };
         }
-        Msg::Applied(plan, outcome, warnings)
+        let replanned = match outcome.error {
+            Some(Error::Conflict(_)) => raftwerk_bulk::plan(client, &operation).await.ok(),
+            _ => None,
+        };
+        Msg::Applied(Attempt {
+            plan,
+            outcome,
+            warnings,
+            replanned: replanned.map(Rc::new),
+        })
     }))
 }
 

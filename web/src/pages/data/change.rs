@@ -14,7 +14,8 @@ use std::rc::Rc;
 #[derive(Clone)]
 pub struct Change {
     pub key: Vec<u8>,
-    pub value: Vec<u8>,
+    /// `None` deletes the key.
+    pub value: Option<Vec<u8>>,
     pub expiry: Expiry,
     /// The version that the user has seen, or `None` if the key must not exist.
     pub replaces: Option<Rc<Entry>>,
@@ -77,14 +78,19 @@ impl Change {
         }
     }
 
-    /// The same write as a transaction, for a value that is too large for a `PUT`.
+    /// The same write as a transaction, for a deletion or a value that is too large for a `PUT`.
     fn transaction(&self) -> Request {
         let lease = match (self.expiry, &self.replaces) {
             (Expiry::Unchanged, Some(replaced)) => replaced.lease,
             (Expiry::Never, _) => None,
             _ => self.lease,
         };
-        let txn = raftwerk_bulk::conditional_put(&self.key, &self.value, self.revision(), lease);
+        let txn = raftwerk_bulk::conditional_write(
+            &self.key,
+            self.value.as_deref(),
+            self.revision(),
+            lease,
+        );
         Request {
             method: "POST",
             path: txn.path,
@@ -95,8 +101,10 @@ impl Change {
     /// Sends the write. A transaction's result is translated to the response that a `PUT` gets.
     async fn write(&self) -> Result<Reply, HttpError> {
         let range = self.range.as_deref();
-        if self.value.len() <= MAX_VALUE_BYTES {
-            return send_bytes(&self.request(), range, Some(&self.value)).await;
+        if let Some(value) = &self.value
+            && value.len() <= MAX_VALUE_BYTES
+        {
+            return send_bytes(&self.request(), range, Some(value)).await;
         }
         let range = range.map(|range| (HEADER_RANGE, range));
         let mut reply = send_large(&self.transaction(), range.as_slice()).await?;
@@ -112,14 +120,14 @@ impl Change {
     /// Sends the change, after granting its lease if it sets a TTL.
     pub async fn send(mut self) -> Outcome {
         let Expiry::After(seconds) = self.expiry else {
-            return self.put().await;
+            return self.commit().await;
         };
         let lease = match self.grant_lease(seconds).await {
             Ok(lease) => lease,
             Err(reason) => return Outcome::Failed(t!("data.no_lease", reason)),
         };
         self.lease = Some(lease);
-        let outcome = self.put().await;
+        let outcome = self.commit().await;
         // After any other failure the key may be attached, and revoking would delete it.
         if matches!(outcome, Outcome::Conflict(_)) {
             let revoke = Request {
@@ -149,8 +157,8 @@ impl Change {
         Ok(granted.lease)
     }
 
-    /// Writes the value. After a conflict, reads the key again to explain it.
-    async fn put(&self) -> Outcome {
+    /// Writes or deletes the key. After a conflict, reads it again to explain that.
+    async fn commit(&self) -> Outcome {
         let unknown_outcome = |err: String| {
             let advice = t!("data.maybe_applied");
             Outcome::Failed(format!("{err}. {advice}"))
@@ -215,7 +223,7 @@ mod tests {
             seen.mod_revision = revision;
             let change = Change {
                 key: b"a/../\xff?".to_vec(),
-                value: Vec::new(),
+                value: Some(Vec::new()),
                 expiry,
                 replaces: (revision > 0).then(|| Rc::new(seen)),
                 lease,

@@ -1,4 +1,4 @@
-//! The details of one key: its value, lease and versions, and creating or editing it.
+//! The details of one key: its value, lease and versions, and creating, editing or deleting it.
 //!
 //! Saving changes only what was edited. The editor holds the stored text rather than the formatted text,
 //! and the key keeps its lease and its line endings (see `line_endings`).
@@ -11,7 +11,9 @@ mod versions;
 use super::change::{Change, Conflict, Expiry, Outcome};
 use super::query::{Entry, Page, PollHandle, Query, QueryError, QueryResult};
 use super::value::{self, ValueFormat};
-use super::{DataProps, bytes, choice, failed, focus, json, lease, line_endings, list, upload};
+use super::{
+    DataProps, bulk, bytes, choice, failed, focus, json, lease, line_endings, list, upload,
+};
 use crate::base::text::t;
 use crate::base::units::grouped;
 use crate::model::action::Action;
@@ -51,7 +53,9 @@ pub enum Msg {
     /// Sends a message that discards the draft's value, after a confirmation if it was edited.
     ConfirmDiscard(Box<Msg>),
     KeepEditing,
-    /// Closes the editor.
+    /// Asks whether to delete this version.
+    ConfirmDelete(Rc<Entry>),
+    /// Closes the editor, or abandons a deletion.
     Cancel,
     /// Sends the change, which replaces only this version, or creates the key.
     Send(EditKind, Option<Rc<Entry>>),
@@ -63,6 +67,7 @@ pub enum Msg {
 pub enum EditKind {
     Save,
     Restore,
+    Delete,
 }
 
 /// A lease and the latest response about it.
@@ -99,6 +104,8 @@ pub struct KeyDetails {
     draft: Option<Draft>,
     /// The message that awaits confirmation, because it discards an edit.
     pending_discard: Option<Msg>,
+    /// The version that the user has seen and is about to delete.
+    deleting: Option<Rc<Entry>>,
     /// A change is in flight, or its result has not been read back yet.
     busy: bool,
     /// The last change failed, or its outcome is unknown.
@@ -134,7 +141,7 @@ impl Component for KeyDetails {
             draft.stash(&ctx.props().drafts, &self.key);
             // The list marks stashed drafts, but has already been rendered.
             let on_update = ctx.props().bulk.borrow().on_update.clone();
-            on_update.emit(super::bulk::Update::Redraw);
+            on_update.emit(bulk::Update::Redraw);
         }
     }
 
@@ -226,8 +233,14 @@ impl Component for KeyDetails {
                 self.pending_discard = None;
                 self.focus = Some("#data-value");
             }
+            Msg::ConfirmDelete(version) => {
+                self.deleting = Some(version);
+                self.failed_change = None;
+                self.focus = Some("#data-cancel");
+            }
             Msg::Cancel => {
                 self.draft = None;
+                self.deleting = None;
                 self.pending_discard = None;
                 self.failed_change = None;
                 self.focus = Some("#data-edit");
@@ -247,9 +260,16 @@ impl Component for KeyDetails {
                 self.failed_change = None;
                 // Stop polling, because a response from before the change would clear `busy`.
                 self.poll_handle = None;
+                self.deleting = change.replaces.clone().filter(|_| kind == EditKind::Delete);
+                let deleting = self.deleting.clone();
+                let session = ctx.props().bulk.clone();
                 let link = ctx.link().clone();
                 spawn_local(async move {
-                    link.send_message(Msg::Finished(kind, Rc::new(change.send().await)));
+                    let outcome = Rc::new(change.send().await);
+                    link.send_message(Msg::Finished(kind, outcome.clone()));
+                    if let (Outcome::Done(_), Some(version)) = (&*outcome, deleting) {
+                        bulk::record_deletion(&session, &version);
+                    }
                 });
             }
             Msg::Finished(kind, outcome) => self.on_change_finished(ctx, kind, outcome),
@@ -370,6 +390,9 @@ impl KeyDetails {
     }
 
     fn forget_values(&mut self) {
+        if self.deleting.take().is_some() {
+            self.failed_change = None;
+        }
         self.current = None;
         self.lease = None;
         self.selected = None;
@@ -417,6 +440,7 @@ impl KeyDetails {
                 let lease = draft.original.as_ref().and_then(|original| original.lease);
                 Some((draft.value(), lease))
             }
+            EditKind::Delete => None,
         }
     }
 
@@ -424,7 +448,12 @@ impl KeyDetails {
     fn change(&self, kind: EditKind, replaces: Option<Rc<Entry>>) -> Option<Change> {
         let mut key = self.key.clone();
         let mut range = self.range();
-        let (value, mut lease) = self.new_value(kind)?;
+        let (value, mut lease) = match kind {
+            EditKind::Delete => (None, None),
+            _ => self
+                .new_value(kind)
+                .map(|(value, lease)| (Some(value.to_vec()), lease))?,
+        };
         let mut expiry = Expiry::Unchanged;
         if let Some(draft) = self.draft.as_ref().filter(|_| kind == EditKind::Save) {
             expiry = draft.expiry()?;
@@ -442,7 +471,7 @@ impl KeyDetails {
         }
         Some(Change {
             key,
-            value: value.to_vec(),
+            value,
             expiry,
             replaces,
             lease,
@@ -458,6 +487,9 @@ impl KeyDetails {
     ) {
         let props = ctx.props();
         self.start_polling(ctx);
+        if !matches!(*outcome, Outcome::Conflict(Conflict::Changed(_))) {
+            self.deleting = None;
+        }
         let Outcome::Done(at) = &*outcome else {
             self.busy = false;
             self.failed_change = Some((kind, outcome));
@@ -467,6 +499,8 @@ impl KeyDetails {
         let done = match kind {
             EditKind::Save => t!("data.written_as", at),
             EditKind::Restore => t!("data.restored_as", at),
+            // The undo bar reports it.
+            EditKind::Delete => return,
         };
         props.dispatch.emit(Action::Toast(done));
         self.selected = None;

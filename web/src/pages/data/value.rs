@@ -87,3 +87,16 @@ pub fn view(
         }
     </> }
 }
+
+#[derive(PartialEq, Properties)]
+pub struct ExpandableProps {
+    pub value: Vec<u8>,
+}
+
+/// A value in its best format, which is truncated until the user expands it.
+#[function_component]
+pub fn Expandable(props: &ExpandableProps) -> Html {
+    let shows_all = use_state(|| false);
+    let on_show_all = (!*shows_all).then(|| Callback::from(move |_| shows_all.set(true)));
+    view(&props.value, None, on_show_all)
+}

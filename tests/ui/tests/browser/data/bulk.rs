@@ -151,7 +151,12 @@ async fn neither_import_nor_undo_overwrites_a_concurrent_write() -> Result<()> {
     press(&browser, "unlock").await?;
     cli(&url, &["put", "c/a", "theirs"])?;
     press(&browser, "apply").await?;
-    browser.wait_for_text("#bulk-error", "c/a").await?;
+    wait_for_texts(
+        &browser,
+        "#data-conflict :is(.mono, del, ins)",
+        &["c/a", "theirs", "mine"],
+    )
+    .await?;
     ensure_stored(&url, "c/", &json!({"a": "theirs"}))?;
     press(&browser, "again").await?;
     apply(&browser, &["1 to create", "1 to change"]).await?;
@@ -421,20 +426,35 @@ async fn bad_file_names_its_line_and_can_be_replaced() -> Result<()> {
 }
 
 #[tokio::test]
-async fn busy_folder_is_deleted_and_brought_back_after_a_reload() -> Result<()> {
+async fn busy_folder_is_deleted_as_shown_and_brought_back_after_a_reload() -> Result<()> {
     let (node, url, mut browser) = open_single_node().await?;
     cli(&url, &["put", "a/busy", "1"])?;
+    cli(&url, &["put", "a/text", "one\ntwo"])?;
     open_row(&browser, "a/").await?;
     press(&browser, "delete").await?;
     press(&browser, "unlock").await?;
+    wait_for_texts(
+        &browser,
+        "#bulk-changes :is(.preview, pre)",
+        &["1", "one\ntwo"],
+    )
+    .await?;
+    let shown = "#data-conflict :is(.mono, del, ins, pre:not(.diff))";
     cli(&url, &["put", "a/busy", "2"])?;
+    cli(&url, &["put", "a/new", "n"])?;
     press(&browser, "apply").await?;
-    press(&browser, "force").await?;
-    wait_for_texts(&browser, "#bulk-changes pre", &["2"]).await?;
-    let file = download(&mut browser, "save", &node.dir().join("a.old.json")).await?;
+    wait_for_texts(&browser, shown, &["a/busy", "1", "2", "a/new", "n"]).await?;
     cli(&url, &["put", "a/busy", "3"])?;
+    press(&browser, "apply").await?;
+    wait_for_texts(&browser, shown, &["a/busy", "2", "3"]).await?;
+    ensure_stored(
+        &url,
+        "a/",
+        &json!({"busy": "3", "new": "n", "text": "one\ntwo"}),
+    )?;
+    let file = download(&mut browser, "save", &node.dir().join("a.old.json")).await?;
     cli(&url, &["put", "a/late", "x"])?;
-    apply(&browser, &["1 to delete"]).await?;
+    press(&browser, "apply").await?;
     browser.wait_for_text("#bulk-last", "1 key remains").await?;
 
     browser
@@ -446,6 +466,10 @@ async fn busy_folder_is_deleted_and_brought_back_after_a_reload() -> Result<()> 
         .wait_for_text("#bulk-notes", "1 key exists only at the destination")
         .await?;
     press(&browser, "unlock").await?;
-    apply(&browser, &["1 to create"]).await?;
-    ensure_stored(&url, "a/", &json!({"busy": "2", "late": "x"}))
+    apply(&browser, &["3 to create"]).await?;
+    ensure_stored(
+        &url,
+        "a/",
+        &json!({"busy": "3", "late": "x", "new": "n", "text": "one\ntwo"}),
+    )
 }

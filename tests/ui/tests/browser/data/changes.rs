@@ -60,7 +60,7 @@ async fn edits_detect_concurrent_writes() -> Result<()> {
     browser.resize(Viewport::PHONE).await?;
     press(&browser, "delete").await?;
     browser.screenshot(&artifact("data-phone.png")).await?;
-    browser.click("#bulk-apply").await?;
+    press(&browser, "confirm").await?;
     browser.wait_for_text("#data-facts", "was deleted").await?;
     ensure!(cli(&url, &["get", "town"]).is_err());
     Ok(())
@@ -152,6 +152,34 @@ async fn restore_replaces_only_the_version_that_the_user_saw() -> Result<()> {
     browser.click("[data-choice='Deleted']").await?;
     open_row(&browser, "large").await?;
     restore_after_other_write("large", &"x".repeat(1_400_000)).await
+}
+
+#[tokio::test]
+async fn delete_removes_only_the_version_that_the_user_saw() -> Result<()> {
+    let (_node, url, browser) = open_single_node().await?;
+    open_row(&browser, "city").await?;
+    press(&browser, "arm").await?;
+    press(&browser, "delete").await?;
+    for (button, seen, unseen) in [("confirm", "Basel", "Bern"), ("mine", "Bern", "Chur")] {
+        browser.find(&format!("#data-{button}")).await?;
+        cli(&url, &["put", "city", unseen])?;
+        browser.wait_for_text("#data-versions", unseen).await?;
+        press(&browser, button).await?;
+        wait_for_texts(&browser, "#data-conflict :is(del, ins)", &[seen, unseen]).await?;
+        ensure!(cli(&url, &["get", "city"])? == unseen);
+    }
+    // The second half of a double click sends nothing.
+    let click_again = "document.querySelector('#data-mine').dispatchEvent(new MouseEvent('click', {bubbles: true, detail: 2})); \
+        return new Promise(done => setTimeout(() => done(!!document.querySelector('#data-mine:enabled'))))";
+    ensure!(browser.script(click_again).await? == true);
+    press(&browser, "mine").await?;
+    browser.wait_for_text("#data-facts", "was deleted").await?;
+
+    browser.click("#bulk-undo").await?;
+    browser.click("#bulk-apply:enabled").await?;
+    browser.wait_for_text("#data-now", "Chur").await?;
+    ensure!(cli(&url, &["get", "city"])? == "Chur");
+    Ok(())
 }
 
 #[tokio::test]

@@ -10,8 +10,10 @@ use std::rc::Rc;
 use yew::prelude::*;
 
 const PAGE_SIZE: usize = 50;
-/// A diff of larger values is computed only when the user opens it.
-const MAX_OPEN_DIFF_BYTES: usize = 8 << 10;
+/// Larger values, and their diffs, are rendered only when the user opens them.
+const MAX_OPEN_BYTES: usize = 8 << 10;
+/// A closed row shows all of a single line up to this length.
+const MAX_INLINE_BYTES: usize = 32;
 
 /// A plan that is compared by identity, because it may be large.
 #[derive(Clone)]
@@ -58,14 +60,13 @@ pub fn Changes(props: &ChangesProps) -> Html {
     };
     let total = filter.map_or(plan.changes.len(), |kind| plan.count(kind));
     let end = total.min(start + PAGE_SIZE);
-    let is_alone = plan.changes.len() == 1;
     let rows = plan
         .changes
         .iter()
         .filter(|change| filter.is_none_or(|kind| change.kind() == kind))
         .skip(start)
         .take(PAGE_SIZE)
-        .map(|change| html! { <ChangeRow change={change.clone()} {is_alone} /> });
+        .map(|change| html! { <ChangeRow change={change.clone()} /> });
     let part = t!(
         "data.from_to",
         from = format_count(start + 1),
@@ -103,41 +104,39 @@ fn revealed(value: &[u8]) -> Vec<u8> {
 #[derive(PartialEq, Properties)]
 struct ChangeRowProps {
     change: Change,
-    /// Whether this is the plan's only change.
-    is_alone: bool,
 }
 
 #[function_component]
-fn ChangeRow(ChangeRowProps { change, is_alone }: &ChangeRowProps) -> Html {
+fn ChangeRow(ChangeRowProps { change }: &ChangeRowProps) -> Html {
     let old = change.before.as_ref().map(|stored| &*stored.value);
     let new = change.after.as_deref();
     let both = old.zip(new);
     let shown = new.or(old).unwrap_or_default();
+    let is_short = shown.len() <= MAX_INLINE_BYTES && !shown.contains(&b'\n');
     let is_open = use_state(|| match (old, new) {
-        (Some(old), Some(new)) => old.len() + new.len() <= MAX_OPEN_DIFF_BYTES,
-        // The key may have changed since the user last saw it, and a summary would hide that.
-        (Some(old), None) => *is_alone && old.len() <= MAX_OPEN_DIFF_BYTES,
+        (Some(old), Some(new)) => old.len() + new.len() <= MAX_OPEN_BYTES,
+        // A summary would hide a part of what is deleted.
+        (Some(old), None) => !change.is_moved() && !is_short && old.len() <= MAX_OPEN_BYTES,
         (None, _) => false,
     });
-    let shows_all = use_state(|| false);
-    let toggle = |state: &UseStateHandle<bool>| {
-        let state = state.clone();
-        Callback::from(move |_| state.set(!*state))
+    let toggle = {
+        let is_open = is_open.clone();
+        move |_| is_open.set(!*is_open)
     };
     let (class, verb) = match change.kind() {
         Kind::Create => ("create", t!("data.create")),
         Kind::Update => ("update", t!("bulk.change")),
         Kind::Delete => ("delete", t!("data.delete")),
     };
-    let summary = if shown.len() <= MAX_OPEN_DIFF_BYTES {
+    let summary = if shown.len() <= MAX_OPEN_BYTES {
         value_preview(&revealed(shown), None)
     } else {
         value_preview(shown, None)
     };
     let key = escape_key(&change.key);
     html! {
-        <li {class}>
-            <button class="version" aria-expanded={is_open.to_string()} onclick={toggle(&is_open)}>
+        <li class={classes!(class, is_short.then_some("short"))}>
+            <button class="version" aria-expanded={is_open.to_string()} onclick={toggle}>
                 <b>{ verb }</b>
                 <span class="name">
                     { if *is_open { key } else { shortened(&key) } }
@@ -149,7 +148,7 @@ fn ChangeRow(ChangeRowProps { change, is_alone }: &ChangeRowProps) -> Html {
                 if let Some((old, new)) = both {
                     { diff::view(old, new) }
                 } else {
-                    { value::view(&revealed(shown), None, (!*shows_all).then(|| toggle(&shows_all))) }
+                    <value::Expandable value={revealed(shown)} />
                 }
             }
         </li>

@@ -1,6 +1,6 @@
 //! The operations that can be undone. They keep the old values, and so outlast a compaction.
 
-use super::task::Task;
+use super::task::{Task, display};
 use super::{Bulk, Msg, callback, sentence};
 use crate::base::text::t;
 use crate::model::page::DataLocation;
@@ -85,6 +85,16 @@ impl History {
         entry.warnings = warnings;
         entry.is_complete = outcome.error.is_none();
         self.push(entry);
+    }
+
+    pub fn record_deletion(&mut self, change: Change) {
+        self.push(Entry {
+            title: t!("bulk.delete_title", name = display(&change.key)),
+            bytes: size(&change),
+            changes: vec![change],
+            is_complete: true,
+            ..Entry::default()
+        });
     }
 
     fn push(&mut self, entry: Entry) {

@@ -4,6 +4,7 @@ use super::changes::{Changes, SharedPlan};
 use super::task::{Command, OldValues, Stage, Task};
 use super::{Bulk, Msg, callback, format_count, import, send, sentence};
 use crate::base::text::t;
+use crate::pages::data::conflict::single_click;
 use crate::pages::data::list::shortened;
 use crate::pages::data::{DataProps, button, upload};
 use raftwerk_bulk::{Change, Kind, Plan, escape_key};
@@ -34,7 +35,7 @@ pub fn view(props: &DataProps) -> Option<Html> {
             { client.progress_bar() }
             <p>{ button("bulk-stop", t!("bulk.stop"), Some(callback(bulk, |_| Msg::Stop))) }</p>
         </> },
-        Stage::Failed(message) | Stage::Contended(message) => failure(bulk, task, message),
+        Stage::Failed(message) => failure(bulk, task, message),
         Stage::Exported(message) => html! { <p id="bulk-exported" role="status">{ message }</p> },
     };
     Some(html! {
@@ -82,6 +83,13 @@ fn destination_form(bulk: &Bulk, task: &Task) -> Html {
 }
 
 fn failure(bulk: &Bulk, task: &Task, message: &str) -> Html {
+    html! { <>
+        <p id="bulk-error" class="wrong" role="alert">{ message }</p>
+        { recovery_buttons(bulk, task) }
+    </> }
+}
+
+fn recovery_buttons(bulk: &Bulk, task: &Task) -> Html {
     let again = |text| button("bulk-again", text, Some(callback(bulk, |_| Msg::Preview)));
     let retry = match &task.command {
         Command::Import(_, folder) if task.document.is_none() => {
@@ -91,18 +99,14 @@ fn failure(bulk: &Bulk, task: &Task, message: &str) -> Html {
         _ if task.has_written => again(t!("bulk.preview_rest")),
         _ => again(t!("bulk.preview_again")),
     };
-    html! { <>
-        <p id="bulk-error" class="wrong" role="alert">{ message }</p>
+    html! {
         <div class="row">
             { retry }
-            if matches!(task.stage, Stage::Contended(_)) {
-                { button("bulk-force", t!("bulk.force"), Some(callback(bulk, |_| Msg::PreviewForced))) }
-            }
             if task.has_written && !matches!(task.command, Command::Undo(_)) {
                 { button("bulk-undo", t!("bulk.undo"), Some(callback(bulk, |_| Msg::OpenUndo))) }
             }
         </div>
-    </> }
+    }
 }
 
 /// Describes the keys that a plan leaves alone, and those that Undo will not restore.
@@ -148,14 +152,12 @@ fn notes(task: &Task, plan: &Plan) -> Vec<String> {
 
 fn preview(props: &DataProps, task: &Task, plan: &Rc<Plan>) -> Html {
     let count = format_count(plan.changes.len());
-    let (class, label) = if plan
-        .changes
-        .iter()
-        .all(|change| change.kind() == Kind::Delete)
-    {
-        ("destructive", t!("bulk.apply_delete", count))
-    } else {
-        ("primary", t!("bulk.apply", count))
+    let is_deletion = plan.count(Kind::Delete) == plan.changes.len();
+    let (class, label) = match (is_deletion, &task.rejection) {
+        (true, None) => ("destructive", t!("bulk.apply_delete", count)),
+        (true, Some(_)) => ("destructive", t!("bulk.delete_anyway", count)),
+        (false, None) => ("primary", t!("bulk.apply", count)),
+        (false, Some(_)) => ("primary", t!("bulk.apply_anyway", count)),
     };
     let disabled = !props.unlocked || props.past || matches!(task.old_values, OldValues::Saving(_));
     let has_old_values = plan
@@ -177,9 +179,15 @@ fn preview(props: &DataProps, task: &Task, plan: &Rc<Plan>) -> Html {
             <p id="bulk-error" class="wrong" role="alert">{ t!("bulk.only_deletes", cause) }</p>
         }
         <>{ for plan.warnings.iter().map(|warning| html! { <p class="note" role="alert">{ sentence(warning) }</p> }) }</>
-        if task.is_forced { <p id="bulk-forced" class="note" role="alert">{ t!("bulk.forced") }</p> }
         <p id="bulk-notes" class="soft" role="status">{ notes(task, plan).join(" ") }</p>
-        if !plan.changes.is_empty() { <Changes plan={SharedPlan(plan.clone())} /> }
+        if let Some(rejection) = &task.rejection {
+            { rejection.view(html! { <>
+                { recovery_buttons(&props.bulk, task) }
+                if is_deletion { <p class="soft">{ t!("data.keeps_changing") }</p> }
+            </> }) }
+        } else if !plan.changes.is_empty() {
+            <Changes plan={SharedPlan(plan.clone())} />
+        }
         if plan.rejection().is_none() && !plan.changes.is_empty() {
             <div id="bulk-actions">
                 if plan.transactions() > 1 {
@@ -189,7 +197,7 @@ fn preview(props: &DataProps, task: &Task, plan: &Rc<Plan>) -> Html {
                 }
                 { old_values }
                 <div class="row">
-                    <button id="bulk-apply" {class} {disabled} onclick={callback(&props.bulk, |_| Msg::Apply)}>{ label }</button>
+                    <button id="bulk-apply" {class} {disabled} onclick={single_click(callback(&props.bulk, |_| Msg::Apply))}>{ label }</button>
                     if has_old_values {
                         { button("bulk-save", t!("bulk.save_old"), Some(callback(&props.bulk, |_| Msg::SaveOldValues))) }
                     }

@@ -2,6 +2,7 @@
 
 use super::client::Client;
 use super::question::Question;
+use super::rejection::Rejection;
 use super::{format_count, history};
 use crate::base::text::t;
 use crate::model::page::DataLocation;
@@ -41,8 +42,6 @@ pub enum Stage {
     Preview(Rc<Plan>),
     Writing(Client),
     Failed(String),
-    /// A delete has failed because another client wrote one of its keys.
-    Contended(String),
     Exported(String),
 }
 
@@ -62,8 +61,8 @@ pub struct Task {
     pub from: String,
     pub to: String,
     is_literal: bool,
-    /// Whether a delete ignores writes since its preview.
-    pub is_forced: bool,
+    /// Set while the preview follows an attempt that conflicted with another client's write.
+    pub rejection: Option<Rejection>,
     pub stage: Stage,
     pub old_values: OldValues,
     /// Whether an earlier attempt with this destination may have changed keys.
@@ -122,7 +121,7 @@ impl Task {
             to: from.clone(),
             from,
             is_literal: false,
-            is_forced: false,
+            rejection: None,
             stage: Stage::Editing,
             old_values: OldValues::NotSaved,
             has_written: false,
@@ -202,7 +201,6 @@ impl Task {
             Command::Import(..) => Operation::Import(self.document.clone()?, self.mapping()),
             Command::Copy(source) => Operation::Copy(source.selection(), self.mapping()),
             Command::Rename(source) => Operation::Rename(source.selection(), self.mapping()),
-            Command::Delete(source) if self.is_forced => Operation::ForceDelete(source.selection()),
             Command::Delete(source) => Operation::Delete(source.selection()),
             Command::Undo(entry) => Operation::Undo(entry.changes.clone()),
         })

@@ -52,18 +52,17 @@ fn open(bulk: &Bulk, command: Command) -> Option<Callback<MouseEvent>> {
     Some(callback(bulk, move |_| Msg::Open(command.clone())))
 }
 
-fn source_buttons(bulk: &Bulk, [copy, rename, delete]: [&'static str; 3], source: Source) -> Html {
+fn source_buttons(bulk: &Bulk, [copy, rename]: [&'static str; 2], source: Source) -> Html {
     html! { <>
         { button(copy, t!("bulk.copy"), open(bulk, Command::Copy(source.clone()))) }
-        { button(rename, t!("bulk.rename"), open(bulk, Command::Rename(source.clone()))) }
-        { button(delete, t!("bulk.delete"), open(bulk, Command::Delete(source))) }
+        { button(rename, t!("bulk.rename"), open(bulk, Command::Rename(source))) }
     </> }
 }
 
 pub fn key_buttons(bulk: &Bulk, key: &[u8]) -> Html {
     source_buttons(
         bulk,
-        ["data-copy-to", "data-rename", "data-delete"],
+        ["data-copy-to", "data-rename"],
         Source::Key(key.into()),
     )
 }
@@ -86,7 +85,8 @@ pub fn toolbar(bulk: &Bulk, query: &ListQuery, selected: &BTreeSet<Row>, select_
                     { upload::picker("bulk-import", t!("bulk.import"), &import(bulk, &query.prefix)) }
                 }
                 if let Some(source) = source(query, selected) {
-                    { source_buttons(bulk, ["bulk-copy", "bulk-rename", "bulk-delete"], source) }
+                    { source_buttons(bulk, ["bulk-copy", "bulk-rename"], source.clone()) }
+                    { button("bulk-delete", t!("bulk.delete"), open(bulk, Command::Delete(source))) }
                 }
             </div>
         </div>

@@ -8,9 +8,10 @@ use crate::base::text::t;
 use crate::base::units::grouped;
 use crate::model::action::Action;
 use crate::pages::data::change::{Conflict, Expiry, Outcome};
+use crate::pages::data::conflict::{self, Unseen, single_click};
 use crate::pages::data::lease::format_ttl;
 use crate::pages::data::query::Entry;
-use crate::pages::data::{bulk, button, bytes, diff, json, line_endings, upload};
+use crate::pages::data::{bulk, button, bytes, json, line_endings, upload};
 use crate::pages::export::save;
 use raftwerk_kv::MAX_LEASE_SECONDS;
 use std::rc::Rc;
@@ -38,6 +39,9 @@ impl KeyDetails {
 
     /// The buttons below the value.
     pub(super) fn buttons(&self, ctx: &Context<KeyDetails>) -> Html {
+        if let Some(version) = &self.deleting {
+            return self.confirm_deletion(ctx, version);
+        }
         let edit = self.change_handler(ctx, Msg::Edit(self.current.clone()));
         let history = self.history.as_ref();
         // The key is absent if it has no versions, or if the newest is a deletion.
@@ -47,14 +51,48 @@ impl KeyDetails {
                 .is_none_or(|newest| newest.is_deletion())
         });
         let buttons = match &self.current {
-            Some(_) => html! { <>
+            Some(current) => html! { <>
                 { button("data-edit", t!("data.edit"), edit) }
                 { bulk::key_buttons(&ctx.props().bulk, &self.key) }
+                { button("data-delete", t!("bulk.delete"), self.change_handler(ctx, Msg::ConfirmDelete(current.clone()))) }
             </> },
             None if is_absent => button("data-edit", t!("data.create"), edit),
             None => return html! {},
         };
         html! { <div class="row">{ KeyDetails::buttons_if_unlocked(ctx, "data-arm", buttons) }</div> }
+    }
+
+    /// The question before a deletion. After a conflict, that view asks instead.
+    fn confirm_deletion(&self, ctx: &Context<KeyDetails>, version: &Rc<Entry>) -> Html {
+        if self.failed_change.is_some() {
+            return html! {};
+        }
+        html! {
+            <div id="data-deletion">
+                <p role="alert"><b>{ t!("data.confirm_delete") }</b></p>
+                { self.deletion_buttons(ctx, "data-confirm", t!("data.delete"), version) }
+            </div>
+        }
+    }
+
+    fn deletion_buttons(
+        &self,
+        ctx: &Context<KeyDetails>,
+        id: &'static str,
+        label: &'static str,
+        version: &Rc<Entry>,
+    ) -> Html {
+        let delete = Msg::Send(EditKind::Delete, Some(version.clone()));
+        let onclick = self.change_handler(ctx, delete).map(single_click);
+        let delete = html! { <button {id} class="destructive" disabled={onclick.is_none()} {onclick}>{ label }</button> };
+        let cancel = (!self.busy).then(|| callback_for(ctx, Msg::Cancel));
+        html! { <>
+            if version.lease.is_some() { <p class="soft">{ t!("data.deletes_leased") }</p> }
+            <div class="row">
+                { KeyDetails::buttons_if_unlocked(ctx, "data-arm", delete) }
+                { button("data-cancel", t!("common.cancel"), cancel) }
+            </div>
+        </> }
     }
 
     pub(super) fn editor(&self, ctx: &Context<KeyDetails>, draft: &Draft) -> Html {
@@ -158,51 +196,57 @@ impl KeyDetails {
         else {
             return html! {};
         };
-        let (text, retry_label, current) = match &**outcome {
-            Outcome::Done(_) => return html! {},
-            Outcome::Failed(message) => (message.clone(), None, None),
-            Outcome::Conflict(Conflict::Deleted(_)) => {
-                let text = t!("data.was_deleted");
-                (text.to_string(), Some(t!("data.recreate")), None)
+        let retry = |label, current: Option<&Rc<Entry>>| {
+            let send = self.change_handler(ctx, Msg::Send(*kind, current.cloned()));
+            let discard = current.filter(|_| *kind == EditKind::Save);
+            let discard =
+                discard.map(|current| callback_for(ctx, Msg::Edit(Some(current.clone()))));
+            html! {
+                <div class="row">
+                    { button("data-mine", label, send.map(single_click)) }
+                    if discard.is_some() { { button("data-theirs", t!("data.use_value"), discard) } }
+                </div>
             }
+        };
+        match &**outcome {
+            Outcome::Done(_) => html! {},
+            Outcome::Failed(message) => conflict::view(message, &[], html! {}),
+            Outcome::Conflict(Conflict::Deleted(_)) if *kind == EditKind::Delete => {
+                conflict::view(t!("data.was_deleted"), &[], html! {})
+            }
+            Outcome::Conflict(Conflict::Deleted(_)) => conflict::view(
+                t!("data.was_deleted"),
+                &[],
+                retry(t!("data.recreate"), None),
+            ),
             Outcome::Conflict(Conflict::LeaseEnded(lease)) => {
-                let text = t!("data.lost_lease", lease);
-                (text, Some(t!("data.recreate_without_lease")), None)
+                let buttons = retry(t!("data.recreate_without_lease"), None);
+                conflict::view(&t!("data.lost_lease", lease), &[], buttons)
             }
             Outcome::Conflict(Conflict::Changed(current)) => {
-                let conflict = if self.is_new_key() {
+                let reason = if self.is_new_key() {
                     t!("data.exists")
                 } else {
                     t!("data.has_changed")
                 };
-                let revision = current.mod_revision;
-                let current_revision = match current.lease {
-                    Some(lease) => t!("data.leased_revision_is", revision, lease),
-                    None => t!("data.revision_is", revision),
+                let buttons = match kind {
+                    EditKind::Save => retry(t!("data.overwrite"), Some(current)),
+                    EditKind::Restore => retry(t!("data.restore_anyway"), Some(current)),
+                    EditKind::Delete => html! { <>
+                        { self.deletion_buttons(ctx, "data-mine", t!("data.delete_anyway"), current) }
+                        <p class="soft">{ t!("data.keeps_changing") }</p>
+                    </> },
                 };
-                let text = format!("{conflict} {current_revision}");
-                let retry_label = match kind {
-                    EditKind::Save => t!("data.overwrite"),
-                    EditKind::Restore => t!("data.restore_anyway"),
+                let unseen = Unseen {
+                    key: None,
+                    revision: current.mod_revision,
+                    lease: current.lease,
+                    value: &current.data,
+                    seen: self.deleting.as_ref().map(|version| &version.data[..]),
+                    new: self.new_value(*kind).map(|(value, _)| value),
                 };
-                (text, Some(retry_label), Some(current))
+                conflict::view(reason, &[unseen], buttons)
             }
-        };
-        let editable_current = current.filter(|_| *kind == EditKind::Save);
-        let values = current.zip(self.new_value(*kind));
-        html! {
-            <div id="data-conflict" role="alert" tabindex="-1">
-                <p><b>{ text }</b></p>
-                { for values.map(|(current, (new, _))| diff::view(&current.data, new)) }
-                if let Some(retry_label) = retry_label {
-                    <div class="row">
-                        { button("data-mine", retry_label, self.change_handler(ctx, Msg::Send(*kind, current.cloned()))) }
-                        if editable_current.is_some() {
-                            { button("data-theirs", t!("data.use_value"), Some(callback_for(ctx, Msg::Edit(editable_current.cloned())))) }
-                        }
-                    </div>
-                }
-            </div>
         }
     }
 }
