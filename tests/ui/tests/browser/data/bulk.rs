@@ -450,7 +450,7 @@ async fn busy_folder_is_deleted_as_shown_and_brought_back_after_a_reload() -> Re
     ensure_stored(
         &url,
         "a/",
-        &json!({"busy": "3", "new": "n", "text": "one\ntwo"}),
+        &json!({"busy": "3", "new": "n", "text": {"lines": ["one", "two"]}}),
     )?;
     let file = download(&mut browser, "save", &node.dir().join("a.old.json")).await?;
     cli(&url, &["put", "a/late", "x"])?;
@@ -470,6 +470,6 @@ async fn busy_folder_is_deleted_as_shown_and_brought_back_after_a_reload() -> Re
     ensure_stored(
         &url,
         "a/",
-        &json!({"busy": "3", "late": "x", "new": "n", "text": "one\ntwo"}),
+        &json!({"busy": "3", "late": "x", "new": "n", "text": {"lines": ["one", "two"]}}),
     )
 }
