@@ -29,7 +29,8 @@ mod quiz;
 mod script;
 mod situations;
 mod story;
-#[cfg(all(test, feature = "mutants"))]
+#[cfg(test)]
+#[cfg(feature = "mutants")]
 mod tests;
 mod wording;
 
