@@ -307,6 +307,7 @@ fn an_answer_belongs_to_its_ending() {
         }
         lesson.choose(&history, 1);
         let first = lesson.view(&history, "en").question.unwrap();
+        let asked_at = history.position();
         lesson.take_fork(&mut history, "way").unwrap();
         let mut verdicts = 0;
         while play_to_next_stop(&mut lesson, &mut history) {
@@ -317,6 +318,8 @@ fn an_answer_belongs_to_its_ending() {
             }
         }
         assert_eq!(verdicts, expected, "{directory}");
+        history.seek(asked_at);
+        assert_eq!(lesson.view(&history, "en").question, Some(first));
     }
 }
 

@@ -80,7 +80,7 @@ pub struct Lesson {
     /// Whether the playback speed has been computed up to the next caption.
     is_tempo_planned: bool,
     notes_shown: Vec<ShownNote>,
-    /// The number of notes before the last fork that was taken. Their questions no longer apply.
+    /// The number of notes before the last fork that was taken. Their questions do not apply after it.
     notes_before_fork: usize,
     forks: Vec<ForkPoint>,
     /// The alternative branches that were taken: branch and name.
@@ -371,11 +371,20 @@ impl Lesson {
     /// Records the reader's answer to the current question.
     pub fn choose(&mut self, history: &History, choice: usize) {
         let position = history.position();
-        let question = self.notes_shown[self.notes_before_fork..]
+        let first = self.first_applicable_note(position);
+        let question = self.notes_shown[first..]
             .iter_mut()
             .rfind(|shown| shown.position <= position && matches!(shown.note, Note::Question(..)));
         if let Some(shown) = question {
             shown.chosen = Some(choice);
+        }
+    }
+
+    /// The index of the first note whose question applies at this position.
+    fn first_applicable_note(&self, position: u64) -> usize {
+        match self.notes_shown[..self.notes_before_fork].last() {
+            Some(last) if last.position < position => self.notes_before_fork,
+            _ => 0,
         }
     }
 

@@ -173,7 +173,8 @@ impl Lesson {
     fn question(&self, position: u64, language: &str) -> Option<Question> {
         let render = |text| self.file.render(language, text);
         let mut latest: Option<Question> = None;
-        for shown in self.notes_until(position).skip(self.notes_before_fork) {
+        let first = self.first_applicable_note(position);
+        for shown in self.notes_until(position).skip(first) {
             match &shown.note {
                 Note::Question(text, choices) => {
                     let choice = shown.chosen.and_then(|chosen| choices.get(chosen));

@@ -38,6 +38,14 @@ async fn old_links_open_in_changed_lessons() -> Result<()> {
     browser
         .wait_for(&format!("return !document.querySelector({chosen:?})"))
         .await?;
+    for caption in ["S4 has failed", "(e)", "(c)"] {
+        browser.press("PageUp").await?;
+        browser.wait_for_text("#lesson .said", caption).await?;
+    }
+    browser
+        .wait_for_text("#lesson .ask", "still be lost")
+        .await?;
+    browser.wait_for_text(chosen, "No").await?;
     let link = format!("{}{TWO_LEADERS}", server.url());
     browser.goto(&link).await?;
     browser.wait_for_text("#lesson .said", "split vote").await?;
