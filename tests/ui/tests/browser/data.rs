@@ -76,14 +76,12 @@ async fn enable_auth_for_ada(browser: &Browser, permissions: &[(&str, &str)]) ->
     let permits = permissions.iter().map(|(right, key)| {
         json!({"do": "permit", "role": "a", "right": right, "key": key, "prefix": true})
     });
-    for change in changes
-        .into_iter()
-        .chain(permits)
-        .chain([json!({"do": "enable"})])
-    {
+    for change in changes.into_iter().chain(permits) {
         send(browser, "POST", "v1/access", &format!("'{change}'")).await?;
     }
-    // The page starts again for its new user.
+    // The page starts again for its new user, which may happen before it gets this response.
+    let enable = r#"fetch('v1/access', {method: 'POST', body: '{"do": "enable"}'})"#;
+    browser.script(enable).await?;
     browser.find("#identity .user").await.map(drop)
 }
 
