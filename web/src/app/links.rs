@@ -21,6 +21,7 @@ use crate::source::host::Host;
 use crate::source::live::Live;
 use crate::source::live::replay::{AtEnd, Replay};
 use crate::source::ranges::link::Link;
+use crate::source::simulated::Driver;
 use raftwerk_wire::recording::ClusterRecording;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -89,6 +90,7 @@ impl App {
         let entry = EntryState {
             playing: self.playing(),
             is_borrowed: self.shared.borrow().driver.is_borrowed(),
+            ranges: self.copied_ranges_token(),
         };
         self.router.address_bar.write(url, entry);
         let became_too_long = self.router.fits_in_url && !fits;
@@ -118,7 +120,11 @@ impl App {
         state: UrlState,
         entry: Option<EntryState>,
     ) {
-        let playing = entry.map(|entry| entry.playing);
+        let playing = entry.as_ref().map(|entry| entry.playing);
+        let hidden_ranges = entry.as_ref().and_then(|entry| entry.ranges.as_deref());
+        if let Some(Ok(link)) = hidden_ranges.map(Link::from_token) {
+            self.shared.borrow_mut().set_sharded(Driver::of_link(&link));
+        }
         // `raftwerk check --open` serves its failed run as a file, which loads in the background.
         self.router.is_loading_recording = state.run == Some(RunSource::Check);
         if self.router.is_loading_recording {

@@ -217,6 +217,13 @@ impl App {
         self.refresh_all_views();
     }
 
+    /// The token of the sharded run, if the playground shows a copy of one of its ranges.
+    pub(super) fn copied_ranges_token(&self) -> Option<String> {
+        let shared = self.shared.borrow();
+        let shows_copy = !self.router.shows_ranges && shared.driver.replicas.range().is_some();
+        shows_copy.then(|| shared.sharded().link().to_token())?
+    }
+
     /// A notice that the playground shows a copy of a range's run, if it does.
     pub(super) fn range_notice(&self) -> Option<Html> {
         let name = self

@@ -338,11 +338,13 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
 }
 
 /// What a browser history entry holds besides its URL. It survives a reload, but is not shared.
-#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Default, PartialEq, Serialize, Deserialize)]
 pub struct EntryState {
     pub playing: bool,
     /// Whether the run is someone else's work on a lesson or a challenge.
     pub is_borrowed: bool,
+    /// The token of the sharded run, while the URL holds only a copy of one of its ranges.
+    pub ranges: Option<String>,
 }
 
 impl EntryState {
@@ -379,7 +381,7 @@ impl AddressBar {
     /// Sets the URL and the state of its history entry.
     pub fn write(&mut self, url: String, entry: EntryState) {
         self.written_at = real_now();
-        if !self.starts_history_entry && (&self.url, self.state) == (&url, entry) {
+        if !self.starts_history_entry && (&self.url, &self.state) == (&url, &entry) {
             return;
         }
         let Some(history) = web_sys::window().and_then(|window| window.history().ok()) else {

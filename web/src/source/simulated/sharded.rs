@@ -108,10 +108,8 @@ impl Model for Sharded {
             SimAction::Crash(node) => Event::Crash(NodeId(node)),
             SimAction::Freeze(node) => Event::Freeze(NodeId(node)),
             SimAction::Restart(node) | SimAction::Thaw(node) => Event::Start(NodeId(node)),
-            SimAction::Isolate(node) => Event::CutOff(vec![NodeId(node)]),
-            SimAction::Partition(sides) if !sides.is_empty() => {
-                Event::CutOff(sides[0].iter().copied().map(NodeId).collect())
-            }
+            SimAction::Isolate(node) => driver.also_cut_off(&[node])?,
+            SimAction::Partition(sides) if !sides.is_empty() => driver.also_cut_off(&sides[0])?,
             SimAction::Request { op, .. } => driver.request(op)?,
             SimAction::Reconnect(_) | SimAction::Heal => Event::CutOff(Vec::new()),
             _ => return Err(UserError::new(t!("ranges.one-group"))),
@@ -171,6 +169,18 @@ impl Driver<Sharded> {
 
     pub fn set_focus(&mut self, focus: Focus) {
         self.model.focus = focus;
+    }
+
+    /// The event that adds `nodes` to those that are cut off. The network has at most two sides.
+    fn also_cut_off(&self, nodes: &[u64]) -> Result<Event, UserError> {
+        let state = self.state();
+        let mut side = state.cut_off.clone();
+        let nodes = nodes.iter().copied().map(NodeId);
+        side.extend(nodes.filter(|node| !state.cut_off.contains(node)));
+        if side == state.cut_off || state.cluster.nodes().all(|(node, _)| side.contains(&node)) {
+            return Err(UserError::new(t!("ranges.two-sides")));
+        }
+        Ok(Event::CutOff(side))
     }
 
     /// The event that sends a read or a write from the action bar.

@@ -527,3 +527,26 @@ async fn link_keeps_the_selected_group() -> Result<()> {
     browser.wait_for(is_selected).await?;
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn reload_with_an_open_range_keeps_the_sharded_run() -> Result<()> {
+    let (mut browser, _server) = super::helpers::open_url(Viewport::DESKTOP, "?ranges").await?;
+    browser.click("#tab-manage").await?;
+    set_field(&browser, "range-name", "zoo").await?;
+    set_field(&browser, "range-from", "z").await?;
+    browser.click("#range-add").await?;
+    browser.find("[data-group=zoo]").await?;
+    browser
+        .find("#group")
+        .await?
+        .select_by_value("carts")
+        .await?;
+    browser.click("#group-open").await?;
+    browser
+        .wait_for("return location.search.includes('group=carts.')")
+        .await?;
+    reload(&browser).await?;
+    browser.click("#range-notice button").await?;
+    browser.find("[data-group=zoo]").await?;
+    browser.ensure_no_console_errors().await
+}

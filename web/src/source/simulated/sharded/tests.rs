@@ -386,3 +386,17 @@ fn an_added_node_gets_replicas() {
     wait(&mut driver, 120);
     assert_eq!(driver.state().cluster.map().groups_on(NodeId(6)).count(), 2);
 }
+
+#[test]
+fn a_second_partition_keeps_the_first_node_cut_off() {
+    let mut driver = Driver::of_link(&Link::free_play());
+    let all = Vec::from_iter(driver.state().cluster.nodes().map(|(node, _)| node.0));
+    let mut cut_off = |side: &[u64]| {
+        let partition = SimAction::Partition(vec![side.to_vec()]);
+        Sharded::intervene(&mut driver, partition).is_ok()
+    };
+    assert!(cut_off(&[1]) && cut_off(&[2]));
+    // The first would need a third side, and the second would heal the network.
+    assert!(!cut_off(&[1]) && !cut_off(&all[2..]));
+    assert_eq!(driver.state().cut_off, [NodeId(1), NodeId(2)]);
+}
