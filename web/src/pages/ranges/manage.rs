@@ -6,7 +6,7 @@ use crate::model::action::{Action, Selection};
 use crate::source::ranges::labels::name_list;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::ranges::{Health, RangeChange, check_name};
+use raftwerk_wire::ranges::{Health, RangeChange, RangeChangeError, RangesView, check_name};
 use raftwerk_wire::view::NodeCondition;
 use wasm_bindgen::JsCast;
 use web_sys::HtmlInputElement;
@@ -61,14 +61,11 @@ impl RangesProps {
                 <label>{ text::get(label) }<input id={*id} maxlength={max_length} autocomplete="off" spellcheck="false" autocapitalize="off" autocorrect="off" /></label>
             }
         };
+        let scene = self.scene.clone();
         let onsubmit = self.dispatch.reform(move |submit: SubmitEvent| {
             submit.prevent_default();
             let [name, from, to] = RANGE_FIELDS.map(|(id, _)| input_value(id));
-            // A real cluster would reject the name only after the confirmation.
-            match check_name(&name) {
-                Ok(()) => Action::ChangeRanges(Event::add(&name, &from, &to)),
-                Err(why) => Action::Toast(t!("ranges.rejected", why)),
-            }
+            add_range(&scene.view, &name, &from, &to)
         });
         html! { <form {onsubmit}>{ for RANGE_FIELDS.iter().map(field) }<button id="range-add">{ t!("ranges.add") }</button></form> }
     }
@@ -194,6 +191,17 @@ impl RangesProps {
     }
 }
 
+/// Submits the form, unless it is invalid. A real cluster would reject it only after the confirmation.
+fn add_range(view: &RangesView, name: &str, from: &str, to: &str) -> Action {
+    match (check_name(name), view.add(name, from, to)) {
+        (Err(why), _) => Action::Toast(t!("ranges.rejected", why)),
+        (_, Err(why @ RangeChangeError::InvalidBounds)) => {
+            Action::Toast(t!("ranges.rejected", why))
+        }
+        _ => Action::ChangeRanges(Event::add(name, from, to)),
+    }
+}
+
 /// An input's value without control characters, which links use as separators.
 fn input_value(id: &str) -> String {
     let field = web_sys::window().and_then(|window| window.document()?.get_element_by_id(id));
@@ -201,4 +209,20 @@ fn input_value(id: &str) -> String {
     field.map_or_else(String::new, |field| {
         field.value().replace(char::is_control, "")
     })
+}
+
+#[test]
+fn an_invalid_form_is_rejected_before_its_confirmation() {
+    for (name, from, to, is_valid) in [
+        ("", "a", "b", false),
+        ("zoo", "b", "a", false),
+        ("zoo", "z", "", true),
+    ] {
+        let action = add_range(&RangesView::default(), name, from, to);
+        assert_eq!(
+            matches!(action, Action::ChangeRanges(_)),
+            is_valid,
+            "{name} {from}..{to}"
+        );
+    }
 }

@@ -70,7 +70,7 @@ pub async fn execute(op: &Op, node: u64) -> Outcome {
 
 /// Reads a key's full value from `node` with a stale read. Returns an error message if that fails.
 pub async fn value(key: String, node: u64) -> String {
-    match send(&read_request(&key, ReadMode::Stale, node)).await {
+    match send(&read_request(key.as_bytes(), ReadMode::Stale, node)).await {
         Ok(reply) if reply.status == 200 => reply.body,
         Ok(reply) => describe_problem(&reply),
         Err(err) => err.to_string(),

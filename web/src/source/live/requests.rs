@@ -4,6 +4,7 @@
 use crate::base::text::t;
 use crate::model::request::ANY_NODE;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use raftwerk_bulk::unescape_key;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
@@ -161,16 +162,16 @@ pub fn request_for(op: &Op, node: u64) -> Option<Request> {
     match op {
         Op::Put { key, value } => Some(Request {
             method: "PUT",
-            path: key_path(key, "", node),
+            path: key_path(&unescape_key(key), "", node),
             body: Some(value.clone()),
         }),
-        Op::Get { key, mode } => Some(read_request(key, *mode, node)),
+        Op::Get { key, mode } => Some(read_request(&unescape_key(key), *mode, node)),
         Op::CompareAndSet { .. } | Op::Delete { .. } => None,
     }
 }
 
 #[must_use]
-pub fn read_request(key: &str, mode: ReadMode, node: u64) -> Request {
+pub fn read_request(key: &[u8], mode: ReadMode, node: u64) -> Request {
     Request {
         method: "GET",
         path: key_path(key, &format!("read={}&", mode.name()), node),
@@ -179,8 +180,8 @@ pub fn read_request(key: &str, mode: ReadMode, node: u64) -> Request {
 }
 
 /// Each parameter in `query` ends with `&`.
-fn key_path(key: &str, query: &str, node: u64) -> String {
-    let path = format!("v1/kv/{}?{query}", encode(key));
+fn key_path(key: &[u8], query: &str, node: u64) -> String {
+    let path = format!("v1/kv/{}?{query}", encode_bytes(key));
     match node {
         ANY_NODE => path.trim_end_matches(['?', '&']).to_string(),
         node => format!("{path}node={node}"),
@@ -337,12 +338,12 @@ mod tests {
     #[test]
     fn operations_become_requests() {
         let get = Op::Get {
-            key: "a b/ü".into(),
+            key: r"a b/ü\xff".into(),
             mode: ReadMode::Stale,
         };
         assert_eq!(
             request_for(&get, 3).unwrap().path,
-            "v1/kv/a%20b%2F%C3%BC?read=stale&node=3"
+            "v1/kv/a%20b%2F%C3%BC%FF?read=stale&node=3"
         );
         let put = request_for(&write(), ANY_NODE).unwrap();
         assert_eq!(put.path, "v1/kv/x");
@@ -352,7 +353,8 @@ mod tests {
 
     #[test]
     fn dot_segment_keys_are_not_sent() {
-        let rejection = |key: &str| read_request(key, ReadMode::Leader, 1).local_rejection();
+        let rejection =
+            |key: &str| read_request(key.as_bytes(), ReadMode::Leader, 1).local_rejection();
         for key in [".", ".."] {
             let rejection = rejection(key).expect("the key is rejected");
             assert!(describe_problem(&rejection).contains("Nothing was done"));

@@ -7,8 +7,9 @@ use crate::model::cluster::Undo;
 use crate::model::decisions::Story;
 use raftwerk_sim::scenario::{Advance, Lesson};
 use raftwerk_sim::{
-    Action as SimAction, Claim, History, MAX_POSITION, Setup, Timeline, TimelineMarker, World,
+    Action as SimAction, Claim, History, MAX_POSITION, Op, Setup, Timeline, TimelineMarker, World,
 };
+use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 use std::rc::Rc;
 
@@ -103,6 +104,18 @@ impl Model for Group {
     }
 
     fn intervene(driver: &mut Driver, action: SimAction) -> Result<Option<Undo>, UserError> {
+        // Every node would reject it, and the client would keep trying until its timeout.
+        if let SimAction::Request {
+            op: Op::Get {
+                mode: ReadMode::Lease,
+                ..
+            },
+            ..
+        } = action
+            && !driver.history.setup().switches.lease_reads
+        {
+            return Err(UserError::new(t!("request.leases_off")));
+        }
         driver.act(action)
     }
 }

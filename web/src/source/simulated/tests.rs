@@ -152,3 +152,23 @@ fn a_branch_reopens_where_it_was_left() {
         assert_eq!(driver.history().position(), position);
     }
 }
+
+#[test]
+fn a_lease_read_is_sent_only_if_leases_are_on() {
+    use crate::model::setup::{preset, with_switches};
+    let op = raftwerk_sim::Op::Get {
+        key: "x".to_string(),
+        mode: raftwerk_wire::client::ReadMode::Lease,
+    };
+    let read = SimAction::Request {
+        client: 1,
+        node: 1,
+        op,
+    };
+    for lease_reads in [false, true] {
+        let mut switches = preset(default_setup().switches, true);
+        switches.lease_reads = lease_reads;
+        let mut driver = Driver::new(with_switches(default_setup(), switches));
+        assert_eq!(Cluster::intervene(&mut driver, &read).is_ok(), lease_reads);
+    }
+}
