@@ -65,10 +65,10 @@ pub fn Learn(props: &LearnProps) -> Html {
     let redraw = use_force_update();
     let oninput = {
         let bookmark = props.bookmark.clone();
-        move |event: InputEvent| {
-            bookmark.borrow_mut().query = event.target_unchecked_into::<HtmlInputElement>().value();
+        Callback::from(move |query| {
+            bookmark.borrow_mut().query = query;
             redraw.force_update();
-        }
+        })
     };
     let onscroll = {
         let bookmark = props.bookmark.clone();
@@ -103,10 +103,6 @@ pub fn Learn(props: &LearnProps) -> Html {
     });
     let is_searching = !query.trim().is_empty();
     let found = is_searching.then(|| search::find(&query));
-    let summary = found.as_ref().map(|found| match found.len() {
-        0 => t!("course.no_results").to_string(),
-        count => t!("course.results", count),
-    });
     html! {
         <main class="sheet" tabindex="-1" ref={sheet} {onscroll}><div id="lessons" class="course">
             <header>
@@ -117,12 +113,11 @@ pub fn Learn(props: &LearnProps) -> Html {
                 { next_button(&open_at_chapter, &path, &done) }
             </header>
             <div class="lookup">
-                <input id="course-search" type="search" spellcheck="false" autocapitalize="off" autocorrect="off" maxlength={search::MAX_QUERY_CHARS.to_string()} autocomplete="off" {oninput}
-                    value={query.clone()} aria-label={t!("course.search")} placeholder={t!("course.search_hint")} />
+                { search_field(&query, oninput) }
                 <a id="glossary-open" href="?glossary" onclick={learn::link_handler(dispatch, Action::OpenPage(Page::Glossary(None)))}>
                     { t!("glossary.title") }</a>
             </div>
-            <p id="course-found" role="status">{ summary }</p>
+            { search_status(found.as_ref().map(Vec::len)) }
             if let Some(found) = found {
                 { results(dispatch, &found, &done) }
             } else {
@@ -132,6 +127,24 @@ pub fn Learn(props: &LearnProps) -> Html {
             }
         </div></main>
     }
+}
+
+fn search_field(query: &str, on_change: Callback<String>) -> Html {
+    let oninput = on_change
+        .reform(|event: InputEvent| event.target_unchecked_into::<HtmlInputElement>().value());
+    html! {
+        <input id="course-search" type="search" spellcheck="false" autocapitalize="off" autocorrect="off" maxlength={search::MAX_QUERY_CHARS.to_string()} autocomplete="off" {oninput}
+            value={query.to_string()} aria-label={t!("course.search")} placeholder={t!("course.search_hint")} />
+    }
+}
+
+/// The number of results, which is `None` without a query.
+fn search_status(count: Option<usize>) -> Html {
+    let summary = count.map(|count| match count {
+        0 => t!("course.no_results").to_string(),
+        count => t!("course.results", count),
+    });
+    html! { <p id="course-found" role="status">{ summary }</p> }
 }
 
 fn results(dispatch: &Callback<Action>, hits: &[Hit], done: &[String]) -> Html {

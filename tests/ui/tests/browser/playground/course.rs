@@ -120,3 +120,18 @@ async fn the_story_figures_respond_to_their_sliders() -> Result<()> {
         .await?;
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn glossary_can_be_searched() -> Result<()> {
+    let (mut browser, _server) = open_url(Viewport::PHONE, "?glossary").await?;
+    browser.find("#glossary .answers").await?;
+    set_field(&browser, "course-search", "quorum").await?;
+    browser
+        .find("#course-results > [data-answer=quorum]")
+        .await?;
+    set_field(&browser, "course-search", "").await?;
+    browser
+        .find("#glossary .answers [data-answer=stale-read]")
+        .await?;
+    browser.ensure_no_console_errors().await
+}

@@ -1,13 +1,14 @@
 //! The Glossary page, the card that shows a definition or an answer, and links to it from captions.
 
 use super::card::topic_name;
+use super::{results, search, search_field, search_status};
 use crate::base::browser;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::answers::{self, Answer, Section};
 use crate::model::page::Page;
 use crate::model::{broken_rules, lessons};
-use crate::pages::learn::link_handler;
+use crate::pages::learn::{link_handler, progress};
 use crate::widgets::sentence::emphasize_names;
 use yew::prelude::*;
 
@@ -21,9 +22,12 @@ pub struct GlossaryProps {
     pub dispatch: Callback<Action>,
 }
 
-/// The terms in alphabetical order, and then the questions by topic.
+/// The terms in alphabetical order, and then the questions by topic. A search replaces them.
 #[function_component]
 pub fn Glossary(props: &GlossaryProps) -> Html {
+    let query = use_state(String::new);
+    let found = (!query.trim().is_empty()).then(|| search::find(&query));
+    let set_query = query.setter();
     use_effect_with(props.target, |_| {
         if let Some(target) = browser::find(".answer[aria-current]") {
             target.scroll_into_view();
@@ -47,7 +51,13 @@ pub fn Glossary(props: &GlossaryProps) -> Html {
         <main class="sheet" tabindex="-1"><div id="glossary" class="course">
             <h1>{ t!("glossary.title") }</h1>
             <p class="lead">{ t!("glossary.about") }</p>
-            { for answers::sections().iter().map(section) }
+            <div class="lookup">{ search_field(&query, Callback::from(move |query| set_query.set(query))) }</div>
+            { search_status(found.as_ref().map(Vec::len)) }
+            if let Some(found) = found {
+                { results(&props.dispatch, &found, &progress::completed_ids()) }
+            } else {
+                { for answers::sections().iter().map(section) }
+            }
         </div></main>
     }
 }
