@@ -16,6 +16,8 @@ use yew::prelude::*;
 /// The leader's crown, centered on the origin.
 pub const CROWN: &str = "M-10 6l-2-12 7 5 5-8 5 8 7-5-2 12z";
 const RESTART: &str = "M4.6-2.6A5.3 5.3 0 1 0 5.3 1M5.2-6.4V-2.2H1";
+/// The mark of a crashed node that has no Restart button.
+pub const CROSS: &str = "M-4-4 4 4M4-4-4 4";
 const MAX_VALUE_CHARS: usize = 9;
 const MAX_ADDRESS_CHARS: usize = 23;
 /// Dots and colons are narrow, so a short label holds more of an address than of other text.
@@ -521,7 +523,7 @@ fn contents(model: &NodeModel, radius: f64) -> Html {
             if model.can_restart {
                 { restart_button(model.id, radius) }
             } else {
-                <path class="cross" d="M-4-4 4 4M4-4-4 4" transform={format!("translate(0 {:.1})", 0.42 * radius)} />
+                <path class="cross" d={CROSS} transform={format!("translate(0 {:.1})", 0.42 * radius)} />
             }
         </> },
         (Some(key_value), _) if model.leads() => {

@@ -5,6 +5,7 @@
 
 use super::{Subject, logs};
 use crate::base::text::escape;
+use crate::stage::node::CROSS;
 use crate::widgets::colors::{Colors, theme_colors};
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
@@ -198,6 +199,16 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
     };
     // An SVG `title` is a tooltip, which the exported image does not need.
     if name == "title" || is_hidden() {
+        return;
+    }
+    // An image has no buttons, so a crashed node gets the cross that it has without one.
+    if element.has_attribute("data-restart") {
+        open_tag(out, element, &name);
+        attribute(out, "stroke", &get("color"));
+        let _ = write!(
+            out,
+            r#"><path d="{CROSS}" stroke-width="2.2" stroke-linecap="round"/></g>"#
+        );
         return;
     }
     // An element that is not a shape, such as a group, needs no style other than its opacity.

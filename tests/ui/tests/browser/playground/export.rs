@@ -79,11 +79,9 @@ async fn image_caption_is_the_remark_or_last_fault() -> Result<()> {
         let svg = download(browser, directory.path(), "#export-svg", "raftwerk.svg").await?;
         Ok(String::from_utf8(svg)?)
     };
-    ensure!(
-        saved(&browser)
-            .await?
-            .contains(&format!("S{follower} crashes."))
-    );
+    browser.wait_for_text(".restart text", "Restart").await?;
+    let svg = saved(&browser).await?;
+    ensure!(svg.contains(&format!("S{follower} crashes.")) && !svg.contains(">Restart<"));
     browser.click("#share-open").await?;
     let field = browser.find("#share-remark").await?;
     field.send_keys("Four are enough.").await?;
