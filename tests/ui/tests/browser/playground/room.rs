@@ -417,6 +417,29 @@ async fn lessons_and_challenges_work_in_low_windows() -> Result<()> {
 }
 
 #[tokio::test]
+async fn phone_has_room_for_every_node_and_its_log() -> Result<()> {
+    for (query, width, height) in [
+        ("?lesson=partition", 390, 664),
+        ("?nodes=9", 390, 664),
+        ("?mode=playground", 844, 390),
+        ("?ranges", 844, 390),
+    ] {
+        let (browser, _server) = open_url(Viewport::PHONE, query).await?;
+        resize(&browser, width, height).await?;
+        let fits = async {
+            wait_until_uncovered(&browser, ".log-name").await?;
+            until_true("a usable layout", async || {
+                Ok(browser.script(HIDDEN_PARTS).await? == json!([]))
+            })
+            .await
+        };
+        fits.await
+            .with_context(|| format!("{query} at {width}x{height}"))?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn controls_fit_a_phone() -> Result<()> {
     for query in ["?ranges", "?mode=playground", "?lesson=figure-8&view=embed"] {
         let (browser, _server) = open_url(Viewport::PHONE, query).await?;
