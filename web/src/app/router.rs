@@ -61,7 +61,9 @@ impl Router {
         // Focus the content of a new page, so that the scrolling keys work at once and Tab does not
         // start in the top bar.
         if before.map(|(page, _)| page) != Some(self.page) {
-            crate::base::browser::focus("main.sheet, .lesson-view .lesson h2");
+            crate::base::browser::focus(
+                "main.sheet, .lesson-view .lesson h2, .playground .action-bar",
+            );
             crate::base::browser::focus(".answer[aria-current]");
             let chapter = self.bookmark.borrow_mut().chapter.take();
             let section =

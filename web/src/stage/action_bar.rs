@@ -27,7 +27,7 @@ impl Stage {
         // replay: the buttons then act on the live cluster (`target_view`), and a note says so.
         html! {
             <div class={classes!("action-bar", props.picked.is_some().then_some("picking"))} role="group"
-                aria-label={t!("stage.actions")} ref={&self.bar}>
+                aria-label={t!("stage.actions")} tabindex="-1" ref={&self.bar}>
                 if let Some(picked) = &props.picked {
                     { picking_buttons(ctx, picked) }
                 } else {

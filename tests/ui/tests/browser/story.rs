@@ -242,6 +242,47 @@ async fn story_keeps_its_place() -> Result<()> {
 }
 
 #[tokio::test]
+async fn back_returns_to_the_place_in_the_story() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESKTOP, "").await?;
+    let figure = chapter("one-write");
+    play(&browser, &figure).await?;
+    // A page that holds a lock stays out of the back/forward cache, and so must start again.
+    let lock = "return new Promise(held => navigator.locks.request('page', () => \
+        new Promise(() => held(window.isFirstLoad = true))))";
+    browser.script(lock).await?;
+    let link = "[lang=en] a[href='?lesson=figure-8']";
+    browser.click(link).await?;
+    browser.wait_for_text("#lesson h2", "Figure 8").await?;
+    browser.wait_for("return !window.isFirstLoad").await?;
+
+    browser.client.back().await?;
+    browser
+        .find(&format!("{figure}[data-standing=over]"))
+        .await?;
+    assert_script(
+        &browser,
+        "return !window.isFirstLoad && location.search === ''",
+    )
+    .await?;
+    let is_in_view = format!(
+        "const {{top, height}} = document.querySelector({link:?}).getBoundingClientRect(); \
+         return height > 0 && top >= 0 && top < innerHeight"
+    );
+    browser.wait_for(&is_in_view).await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn tab_reaches_write_first_in_the_playground() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESKTOP, "").await?;
+    browser.click("#cover-playground").await?;
+    browser.find(".action-bar:focus").await?;
+    browser.press("Tab").await?;
+    browser.find("[data-action=write]:focus").await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
 async fn play_opens_the_story_and_a_node_opens_live() -> Result<()> {
     let port = free_port()?;
     let line = format!("play --no-open --nodes 3 --port {port} --data {{dir}}/data");
