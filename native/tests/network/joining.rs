@@ -232,3 +232,39 @@ fn invalid_flags_fail_before_writing_data() {
         );
     }
 }
+
+/// A container that is recreated without its volume keeps its name, but not its address.
+#[test]
+fn wiped_node_at_a_new_address_acknowledges_no_write() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    let first = "--bootstrap --advertise node:7878";
+    net.set_dns_hosts([1]);
+    net.start(1, first);
+    (2..=3).for_each(|n| net.start(n, "--join 10.9.0.1:7878"));
+    net.wait_for_cluster();
+    wait_blocking("three voters", || {
+        let members = status(2)?.members;
+        (members
+            .iter()
+            .filter(|member| member.kind == "voter")
+            .count()
+            == 3)
+            .then_some(())
+    });
+    net.kill(1);
+    // By now, both survivors have looked up the old address.
+    wait_blocking("a new leader", || {
+        status(2)?.leader.filter(|id| *id != NodeId(1))
+    });
+    net.set_dns_hosts([4]);
+    net.start(4, first);
+    wait_blocking("the node rejects a write", || {
+        let put = "curl -si --noproxy '*' -X PUT -d Bern http://10.9.0.4:7878/v1/kv/city";
+        let response = try_sh(put).ok()?;
+        assert!(!response.starts_with("HTTP/1.1 200"), "{response}");
+        response.starts_with("HTTP/1.1 503").then_some(())
+    });
+    wait_for_log("instead of --bootstrap", 1);
+}

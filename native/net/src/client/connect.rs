@@ -31,7 +31,7 @@ const MAX_CACHED_NAMES: usize = 256;
 const MAX_ADDRESSES: usize = 64;
 
 /// How long a lookup's result spares the next one. A host at a new address is found this much later.
-const REUSE_TIME: Duration = Duration::from_secs(2);
+pub const REUSE_TIME: Duration = Duration::from_secs(2);
 
 /// How long to wait for a fresh lookup before using cached addresses.
 const REFRESH_WAIT: Duration = Duration::from_millis(100);
