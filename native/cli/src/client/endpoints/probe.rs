@@ -4,7 +4,7 @@
 
 use super::{Endpoints, RETRY_DELAY};
 use anyhow::{Result, anyhow};
-use raftwerk_net::client::Response;
+use raftwerk_net::client::{ClientError, Response};
 use raftwerk_peers::seeds::prefer_no_wait;
 use raftwerk_wire::client::Status;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const LEADERLESS_WAIT: Duration = Duration::from_millis(100);
 /// be the leader. If the follower forwarded a write to that node, the outcome would be unknown. This
 /// wait is slightly longer than an election, so the follower knows a new leader by then.
 const ELECTION_WAIT: Duration = Duration::from_millis(1_200);
-/// After this timeout, a node is probed again on a new connection.
+/// A node that does not respond within this time counts as down.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An endpoint's suitability for a request, from worst to best.
@@ -109,12 +109,24 @@ fn reasons(endpoints: &Endpoints, health: &[Health]) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+impl Endpoints {
+    /// Fetches the status of the node at `url`, to learn whether it runs. The node does not test its
+    /// disk first, because that can take longer than [`PROBE_TIMEOUT`].
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn probe_status(&self, url: &str) -> Result<Response, ClientError> {
+        let mut endpoints = self.clone();
+        prefer_no_wait(&mut endpoints.request_headers);
+        let url = format!("{url}/v1/cluster");
+        endpoints.get_once(&url, PROBE_TIMEOUT).await
+    }
+}
+
 /// Probes one endpoint, after a pause.
-async fn probe(mut endpoints: Endpoints, index: usize, pause: Duration) -> (usize, Health) {
+async fn probe(endpoints: Endpoints, index: usize, pause: Duration) -> (usize, Health) {
     sleep(pause).await;
-    prefer_no_wait(&mut endpoints.request_headers);
-    let url = format!("{}/v1/cluster", endpoints.urls[index]);
-    let health = match endpoints.get_once(&url, PROBE_TIMEOUT).await {
+    let health = match endpoints.probe_status(&endpoints.urls[index]).await {
         Ok(response) => classify(&response),
         Err(err) => Health::Unusable(err.to_string()),
     };

@@ -104,6 +104,26 @@ async fn hanging_endpoint_is_skipped() {
     }
 }
 
+/// A node with a slow disk would otherwise respond too late, and count as down.
+#[tokio::test]
+async fn probe_does_not_wait_for_a_disk_test() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let urls = [format!("http://{}", listener.local_addr().unwrap())];
+    let endpoints = Endpoints::new(&urls, /* seconds */ 5).unwrap();
+    let serve = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut request = String::new();
+        while !request.ends_with("\r\n\r\n") {
+            request.push(stream.read_u8().await.unwrap().into());
+        }
+        stream.write_all(OK_RESPONSE.as_bytes()).await.unwrap();
+        request
+    };
+    let (response, request) = tokio::join!(endpoints.probe_status(&urls[0]), serve);
+    assert_eq!(response.unwrap().status, 200);
+    assert!(request.contains("prefer: wait=0"), "{request}");
+}
+
 /// This is typical for the first command after a cluster starts.
 #[tokio::test]
 async fn retries_requests_that_had_no_effect() {

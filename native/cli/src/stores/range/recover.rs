@@ -30,7 +30,7 @@ use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::metrics::pluralize;
 use raftwerk_wire::ranges::{KeyMigration, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 use tokio::time::{Instant, sleep};
 
 pub const HELP: &str = "\
@@ -49,9 +49,6 @@ it with --from and the saved file, which is then the only copy.
 
 Keys within the range's current bounds are restored, even from a cluster backup that predates a split
 or merge. Keys that are migrating into the range are taken from the source range.";
-
-/// A node that does not respond within this time counts as down.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Flags of `raftwerk range recover`.
 #[derive(Debug, Args)]
@@ -198,8 +195,7 @@ impl Driver for Recovery<'_> {
     /// Whether this node responds at its address and takes part in the cluster. A node reports an
     /// `exclusion` if it runs but does not participate, for example after its disk was wiped.
     async fn is_running(&mut self, node: NodeId) -> bool {
-        let url = format!("{}/v1/cluster", self.url(node));
-        let response = self.endpoints.get_once(&url, PROBE_TIMEOUT).await;
+        let response = self.endpoints.probe_status(self.url(node)).await;
         let status = response
             .ok()
             .and_then(|response| parse_json::<Status>(&response).ok());
