@@ -147,16 +147,20 @@ pub async fn cluster_stats_handler(
         });
     }
     samples.retain(|sample| sample.at < end_second);
-    let mut samples = by_second(samples);
-    metrics.ranges = sampler.range_metrics(&settings, &samples);
     let view = raftwerk_wire::ranges::RangesView::clone(&sampler.node.handle.view());
-    // Describe what is wrong with each range, and then turn that into health problems.
-    metrics.advise(&view, SNAPSHOT_BYTES);
-    health::assess_ranges(&mut metrics);
-    // Drop the extra seconds that were fetched only to average the request rates.
-    let samples = samples.split_off(&end_second.saturating_sub(wanted));
-    metrics.seconds = seconds(&samples);
-    large_json(metrics).await
+    let sampler = Arc::clone(&sampler);
+    large_json(node_stats::json_bytes(&samples), move || {
+        let mut samples = by_second(samples);
+        metrics.ranges = sampler.range_metrics(&settings, &samples);
+        // Describe what is wrong with each range, and then turn that into health problems.
+        metrics.advise(&view, SNAPSHOT_BYTES);
+        health::assess_ranges(&mut metrics);
+        // Drop the extra seconds that were fetched only to average the request rates.
+        let samples = samples.split_off(&end_second.saturating_sub(wanted));
+        metrics.seconds = seconds(&samples);
+        metrics
+    })
+    .await
 }
 
 fn permit(permits: &Semaphore) -> Result<SemaphorePermit<'_>, ApiError> {

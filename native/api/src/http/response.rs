@@ -1,6 +1,6 @@
 //! The responses and headers that several routes share.
 
-use crate::encoding::json::encoded_json;
+use crate::encoding::json::{encoded_json, run_encoder};
 use crate::service::group::{GroupHandle, Served};
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
@@ -15,9 +15,13 @@ use raftwerk_wire::ranges::HEADER_RANGE;
 pub type HttpResult = Result<Response<Body>, ApiError>;
 
 /// A JSON response that may be large. Its memory is reserved only after encoding, when the size is
-/// known, so the caller must limit how many run at once.
-pub async fn large_json(value: impl serde::Serialize) -> HttpResult {
-    let text = serde_json::to_vec(&value);
+/// known, so the caller must limit how many run at once. `expected_bytes` decides where `build` runs
+/// (see [`run_encoder`]).
+pub async fn large_json<T: serde::Serialize>(
+    expected_bytes: usize,
+    build: impl FnOnce() -> T + Send + 'static,
+) -> HttpResult {
+    let text = run_encoder(expected_bytes, move || serde_json::to_vec(&build())).await?;
     let bytes = text.as_ref().map_or(0, Vec::len);
     response::reserve(bytes).await?;
     Ok(encoded_json(StatusCode::OK, text))

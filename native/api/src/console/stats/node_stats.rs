@@ -30,6 +30,11 @@ const LINK_CLOCK_TOLERANCE_MS: u64 = 250;
 /// The maximum number of watches examined per store.
 const MAX_EXAMINED_WATCHES: usize = 1_000;
 
+/// The typical size of a sample's JSON, without its groups.
+const SAMPLE_JSON_BYTES: usize = 320;
+/// The same for each of its groups.
+const GROUP_JSON_BYTES: usize = 80;
+
 /// The statistics that a node sends to the node that collects them.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -106,7 +111,13 @@ pub async fn node_stats_handler(
     let stats = sampler
         .local_stats(wanted_seconds(&call)?, with_names)
         .await?;
-    large_json(stats).await
+    large_json(json_bytes(&stats.samples), move || stats).await
+}
+
+/// The approximate size of these samples in JSON, which is also a measure of the work to merge them.
+pub(super) fn json_bytes(samples: &[Sample]) -> usize {
+    let bytes = |sample: &Sample| SAMPLE_JSON_BYTES + GROUP_JSON_BYTES * sample.groups.len();
+    samples.iter().map(bytes).sum()
 }
 
 /// Converts a node's status to its entry in the console.
@@ -234,6 +245,25 @@ fn label(keys: &Keys) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_channels::stats::GroupSample;
+    use raftwerk_wire::ranges::MAX_RANGES;
+    use std::thread;
+
+    #[tokio::test]
+    async fn poll_is_encoded_inline_and_ten_minutes_are_not() {
+        let sample = Sample {
+            groups: vec![GroupSample::default(); MAX_RANGES],
+            ..Sample::default()
+        };
+        for (seconds, expected) in [(5, "true"), (600, "false")] {
+            let caller = thread::current().id();
+            let is_inline = move || thread::current().id() == caller;
+            let bytes = json_bytes(&vec![sample.clone(); seconds]);
+            let body = large_json(bytes, is_inline).await.unwrap().into_body();
+            let text = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+            assert_eq!(text, expected);
+        }
+    }
 
     #[test]
     fn samples_are_shifted_to_the_local_clock() {
