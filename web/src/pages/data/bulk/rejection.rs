@@ -17,13 +17,19 @@ pub struct Rejection {
 impl Rejection {
     /// Compares the preview with a new plan. Returns `None` unless the user can proceed with that plan.
     pub fn new(message: &str, preview: &Plan, current: &Plan) -> Option<Rejection> {
-        let seen = preview.changes.iter();
-        let seen = BTreeMap::from_iter(seen.map(|change| (&change.key, change.old_value())));
-        let unseen = current.changes.iter().filter_map(|change| {
-            let value = seen.get(&change.key).copied().flatten();
-            (Some(change.old_value()?) != value).then(|| (change.clone(), value.cloned()))
-        });
-        let unseen = Vec::from_iter(unseen.take(MAX_UNSEEN + 1));
+        let previewed = preview.changes.iter().map(|change| (&change.key, change));
+        let previewed = BTreeMap::from_iter(previewed);
+        let mut unseen = Vec::new();
+        for change in &current.changes {
+            let earlier = previewed.get(&change.key);
+            let seen = earlier.and_then(|earlier| earlier.old_value());
+            if change.old_value().is_some_and(|old| Some(old) != seen) {
+                unseen.push((change.clone(), seen.cloned()));
+            } else if earlier.is_none_or(|earlier| earlier.after != change.after) {
+                // Only a preview would show this write, such as the copy of a changed source.
+                return None;
+            }
+        }
         (!current.changes.is_empty() && unseen.len() <= MAX_UNSEEN).then(|| Rejection {
             message: message.to_string(),
             unseen,
@@ -77,5 +83,25 @@ mod tests {
         assert_eq!(listed(""), None);
         assert!(listed(&"x".repeat(MAX_UNSEEN)).is_some());
         assert_eq!(listed(&"x".repeat(MAX_UNSEEN + 1)), None);
+    }
+
+    #[test]
+    fn user_cannot_proceed_with_a_write_that_was_not_shown() {
+        // Replaces each old value with a new one. A dash is a key that does not exist.
+        let copy = |old: &str, new: &str| {
+            let mut plan = deletion(old);
+            for (change, value) in plan.changes.iter_mut().zip(new.bytes()) {
+                change.before.take_if(|stored| *stored.value == *b"-");
+                change.after = Some([value].into());
+            }
+            plan
+        };
+        let can_proceed =
+            |old, new| Rejection::new("", &copy("ab-", "123"), &copy(old, new)).is_some();
+        assert!(can_proceed("xb-", "123"));
+        assert!(can_proceed("x--", "923"));
+        assert!(!can_proceed("xb-", "193"));
+        assert!(!can_proceed("xb-", "129"));
+        assert!(!can_proceed("xb--", "1234"));
     }
 }
