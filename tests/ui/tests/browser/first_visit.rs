@@ -117,9 +117,10 @@ impl Visitor {
 async fn playground(viewport: Viewport) -> Result<()> {
     let server = FileServer::start(&dist())?;
     let mut visitor = Visitor::arrive(&server.url(), viewport, "Playground").await?;
+    // The action bar takes the focus when the page opens, but only its buttons and fields are controls.
     let layout = "const area = css => (e => e.offsetWidth * e.offsetHeight)(document.querySelector(css)); \
         const controls = [...document.querySelectorAll('a, button, input, select, summary, [tabindex]')] \
-            .filter(one => one.checkVisibility() && !one.matches('.node, .log-name, .feed *, .edge *, .tools *')); \
+            .filter(one => one.checkVisibility() && !one.matches('.action-bar, .node, .log-name, .feed *, .edge *, .tools *')); \
         return [controls.length, (area('.stage-card') + area('.logs-card')) / area('body')]";
     let (controls, share): (u32, f64) =
         serde_json::from_value(visitor.browser.script(layout).await?)?;
