@@ -5,7 +5,7 @@
 # `cargo xtask image` compiles on the host instead. It runs only the last stage, and supplies the
 # files that this stage copies from `build`.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools rsync
 RUN rustup target add wasm32-unknown-unknown "$(uname -m)-unknown-linux-musl"
 WORKDIR /source

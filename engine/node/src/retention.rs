@@ -136,7 +136,8 @@ impl Compactor {
             && let Some(unspared) = unspared
         {
             (self.expired_revision, unspared, CompactionCause::Time)
-        } else if let Some(excess) = excess(history_bytes, history_limit) {
+        } else {
+            let excess = excess(history_bytes, history_limit)?;
             // A client recovers from a full quota by deleting keys and then compacting at the
             // newest revision. That request fails if the revision is already compacted, so stop one
             // revision earlier while memory allows.
@@ -147,8 +148,6 @@ impl Compactor {
                 store.revision()
             };
             (max_revision.max(oldest), excess, CompactionCause::Memory)
-        } else {
-            return None;
         };
         let revision = store.compaction_step(oldest..max_revision, bytes_to_free, max_changes);
         // Nothing can be compacted, so larger steps would not help.

@@ -258,7 +258,6 @@ impl Cluster {
     }
 
     /// All group numbers, including those of retired ranges.
-    #[must_use]
     pub fn groups(&self) -> impl ExactSizeIterator<Item = GroupId> + Clone + use<> {
         // A forced recovery creates a second group with the same number, so count only the newest.
         let groups = self.world.groups.iter();

@@ -240,7 +240,6 @@ fn invalid(err: &anyhow::Error) -> clap::Error {
 }
 
 /// Runs the subcommand in this process's arguments.
-#[must_use]
 pub fn main() -> ExitCode {
     let mut args: Vec<_> = std::env::args_os().collect();
     let program = Cli::command();

@@ -23,10 +23,9 @@ impl Checks {
                 self.on_vote(disk, message, message.from);
                 self.on_candidacy(disk, message, *last);
             }
+            // `Regaining` is the acknowledgement of a node that is refetching a corrupt log.
             Body::AppendReply {
                 result:
-                    // `Regaining` is the acknowledgement of a node that is refetching a corrupt
-                    // log.
                     AppendResult::Accepted { durable, .. } | AppendResult::Regaining { durable, .. },
                 ..
             } => self.on_append_ack(raft, disk, message, *durable),

@@ -68,6 +68,7 @@ struct ClientSession {
 
 impl ClientSession {
     /// An error is the response for the write, which was not sent and so has no unknown outcome.
+    #[expect(clippy::result_large_err, reason = "the caller returns this reply")]
     async fn open(range: Option<String>) -> Result<ClientSession, Reply> {
         let request = Request {
             method: "POST",
