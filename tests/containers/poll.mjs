@@ -3,9 +3,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { webcrypto } from "node:crypto";
 import dns from "node:dns";
-import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
@@ -14,17 +12,13 @@ const docker = (line) => promisify(execFile)("docker", line.split(" "));
 
 // Act like a browser that loaded the page from node 1, and that resolves *.localhost itself.
 globalThis.location = { origin: "http://node1.localhost:7901" };
-globalThis.crypto ??= webcrypto;
 const { lookup } = dns;
 dns.lookup = (host, ...rest) => lookup(host.endsWith(".localhost") ? "127.0.0.1" : host, ...rest);
 console.info = () => {};
 
-// Node.js would load a `.js` file as CommonJS, so import the modules through data URLs.
-const source = (name) => readFileSync(new URL(`../../native/api/poll/${name}`, import.meta.url), "utf8");
-const dataUrl = (text) => `data:text/javascript;base64,${Buffer.from(text).toString("base64")}`;
-const clientUrl = dataUrl(source("client.js"));
-const { Client } = await import(clientUrl);
-const { Poll } = await import(dataUrl(source("poll.js").replace("./client.js", clientUrl)));
+// The modules must load after these changes.
+const { Client } = await import("../../native/api/poll/client.js");
+const { Poll } = await import("../../native/api/poll/poll.js");
 
 async function waitUntil(description, condition) {
   const deadline = Date.now() + 60_000;

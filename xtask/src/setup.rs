@@ -82,6 +82,7 @@ pub const LINUX: Need = Need::System(System::Linux);
 pub const NAMESPACES: Need = Need::System(System::Namespaces);
 pub const BROWSER_SANDBOX: Need = Need::System(System::BrowserSandbox);
 pub const DEBIAN_12: Need = Need::System(System::Debian12);
+pub const NODEJS: Need = Need::System(System::NodeJs);
 
 pub const CLIPPY: Need = Need::Component {
     name: "clippy",
@@ -141,8 +142,6 @@ pub const MUSL: Need = program("musl-gcc", &["musl-tools"]);
 pub const PROTOC: Need = program("protoc", &["protobuf-compiler", "libprotobuf-dev"]);
 pub const OPENSSL: Need = program("openssl", &["openssl"]);
 pub const VALGRIND: Need = program("valgrind", &["valgrind"]);
-pub const NODEJS: Need = program("node", &["nodejs"]);
-pub const NPM: Need = program("npm", &["npm"]);
 pub const PYTHON3: Need = program("python3", &["python3"]);
 const SCRIPT: Need = program("script", &["bsdutils"]);
 pub const STRACE: Need = program("strace", &["strace"]);
@@ -155,10 +154,9 @@ pub const MUTANTS: Need = Need::Crate {
     version: "27.1.0",
     version_command: "cargo-mutants mutants --version",
 };
-/// The oldest supported Trunk. Version 0.22.1 does not compile with the oldest supported Rust.
 pub const TRUNK: Need = Need::Crate {
     name: "trunk",
-    version: "0.21.14",
+    version: "0.22.1",
     version_command: "trunk --version",
 };
 /// Trunk needs the CLI to have exactly the same version as the library.

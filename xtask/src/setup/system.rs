@@ -1,4 +1,4 @@
-//! Operating system features that some tests require and that cannot be installed.
+//! Features of the host that some tests require, and that xtask cannot install.
 
 use super::try_output;
 use crate::tools;
@@ -16,6 +16,8 @@ pub enum System {
     BrowserSandbox,
     /// The adapter for etcd's end-to-end suite fits the version that Debian 12 packages.
     Debian12,
+    /// Debian's package is too old.
+    NodeJs,
 }
 
 impl System {
@@ -34,6 +36,10 @@ impl System {
             }
             System::Debian12 => std::fs::read_to_string("/etc/debian_version")
                 .is_ok_and(|version| version.starts_with("12.")),
+            System::NodeJs => {
+                let probe = "process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)";
+                try_output(workspace, &["node", "--eval", probe]).is_some()
+            }
         }
     }
 
@@ -44,6 +50,7 @@ impl System {
             System::Namespaces => "user namespaces",
             System::BrowserSandbox => "user namespaces for Chromium's sandbox",
             System::Debian12 => "Debian 12",
+            System::NodeJs => "Node.js 26 or newer",
         }
     }
 
@@ -57,6 +64,7 @@ impl System {
             }
             System::BrowserSandbox => "enable them, or run this step as root in a container",
             System::Debian12 => "use a privileged `debian:12` container",
+            System::NodeJs => "download it from https://nodejs.org",
         }
     }
 }

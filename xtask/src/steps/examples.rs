@@ -14,7 +14,6 @@ pub const NEEDS: &[Need] = &[
     setup::ETCD_SOURCE,
     setup::GO,
     setup::NODEJS,
-    setup::NPM,
     setup::PROTOC,
     Need::Python("examples"),
 ];
