@@ -25,7 +25,7 @@ struct Input {
 
 /// For `#[serde(with = "event_json")]`.
 pub fn serialize<S: Serializer>(event: &Event, serializer: S) -> Result<S::Ok, S::Error> {
-    let bytes = postcard::to_allocvec(event).map_err(S::Error::custom)?;
+    let bytes = postcard::to_vec(event).map_err(S::Error::custom)?;
     let mut hex = String::with_capacity(2 * bytes.len());
     for byte in bytes {
         for nibble in [byte >> 4, byte & 15] {

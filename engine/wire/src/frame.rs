@@ -155,8 +155,8 @@ impl PeerHello {
     /// Never: a hello is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let bytes = begin_frame(KIND_HELLO, 64 + self.url.len());
-        let bytes = postcard::to_extend(self, bytes).expect("a hello is always encodable");
+        let mut bytes = begin_frame(KIND_HELLO, 64 + self.url.len());
+        postcard::to_extend(self, &mut bytes).expect("a hello is always encodable");
         finish_frame(bytes)
     }
 }
@@ -177,7 +177,7 @@ pub fn encode(
     bytes.extend_from_slice(&group.0.to_le_bytes());
     bytes.extend_from_slice(&serial.to_le_bytes());
     bytes.extend_from_slice(&boot.to_le_bytes());
-    let bytes = postcard::to_extend(message, bytes).map_err(|_| FrameError::Malformed)?;
+    postcard::to_extend(message, &mut bytes).map_err(|_| FrameError::Malformed)?;
     if bytes.len() > MAX_FRAME_BYTES {
         return Err(FrameError::TooLong { bytes: bytes.len() });
     }
@@ -190,10 +190,9 @@ pub fn encode(
 /// Never: reports are always encodable.
 #[must_use]
 pub fn encode_leaders(reports: &[LeaderReport]) -> Vec<u8> {
-    finish_frame(
-        postcard::to_extend(reports, begin_frame(KIND_LEADERS, 256))
-            .expect("reports are always encodable"),
-    )
+    let mut bytes = begin_frame(KIND_LEADERS, 256);
+    postcard::to_extend(reports, &mut bytes).expect("reports are always encodable");
+    finish_frame(bytes)
 }
 
 /// Decodes one frame.

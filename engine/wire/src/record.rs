@@ -115,8 +115,7 @@ pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: RecordKind, number: u64, sync
     let start = out.len();
     out.resize(start + HEADER_BYTES, 0);
     // The header needs the body's length and checksum, so it is filled in afterward.
-    let taken = std::mem::take(out);
-    *out = postcard::to_extend(body, taken).expect("log records are always encodable");
+    postcard::to_extend(body, out).expect("log records are always encodable");
     let length = out.len() - start - HEADER_BYTES;
     assert!(length <= MAX_BODY_BYTES, "a log record of {length} bytes");
     let body_crc = crc32fast::hash(&out[start + HEADER_BYTES..]);

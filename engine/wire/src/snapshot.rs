@@ -96,7 +96,7 @@ impl SnapshotHeader {
     pub fn encode(&self) -> Result<Vec<u8>, SnapshotFileError> {
         let mut bytes = MAGIC.to_vec();
         bytes.resize(PREFIX_BYTES, 0);
-        bytes = postcard::to_extend(self, bytes).map_err(|_| SnapshotFileError::BadHeader)?;
+        postcard::to_extend(self, &mut bytes).map_err(|_| SnapshotFileError::BadHeader)?;
         let length = bytes.len() - PREFIX_BYTES;
         if length > MAX_HEADER_BYTES {
             return Err(SnapshotFileError::BadHeader);

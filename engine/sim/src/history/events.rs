@@ -121,7 +121,7 @@ impl TraceLog {
             cause_distance,
             event: &view.event,
         };
-        let bytes = postcard::to_allocvec(&stored).expect("a trace event can be encoded");
+        let bytes = postcard::to_vec(&stored).expect("a trace event can be encoded");
         chunk.bytes.extend_from_slice(&bytes);
         self.total_bytes += bytes.len() as u64 + size_of::<EventHeader>() as u64;
         // The upper 31 bits hold the step's offset in the chunk, and the lowest bit whether the

@@ -173,7 +173,7 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
     /// A URL-safe encoding with a checksum.
     #[must_use]
     pub fn encode(&self) -> String {
-        encode_token(postcard::to_allocvec(self).expect("a recording is serializable"))
+        encode_token(postcard::to_vec(self).expect("a recording is serializable"))
     }
 
     /// Reverses [`Recording::encode`]. Call [`Recording::check_limits`] before replaying the

@@ -52,9 +52,9 @@ impl Chunk {
     /// Never: a chunk is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let bytes = begin_frame(KIND_CHUNK, 256 + self.bytes.len());
+        let mut bytes = begin_frame(KIND_CHUNK, 256 + self.bytes.len());
         let head = (self.group, self.lane, &self.meta, self.offset);
-        let mut bytes = postcard::to_extend(&head, bytes).expect("a chunk is always encodable");
+        postcard::to_extend(&head, &mut bytes).expect("a chunk is always encodable");
         bytes.extend_from_slice(&self.bytes);
         finish_frame(bytes)
     }
@@ -85,9 +85,8 @@ impl ChunkAck {
     /// Never: an acknowledgement is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let bytes = begin_frame(KIND_CHUNK_ACK, 64);
-        finish_frame(
-            postcard::to_extend(self, bytes).expect("an acknowledgement is always encodable"),
-        )
+        let mut bytes = begin_frame(KIND_CHUNK_ACK, 64);
+        postcard::to_extend(self, &mut bytes).expect("an acknowledgement is always encodable");
+        finish_frame(bytes)
     }
 }

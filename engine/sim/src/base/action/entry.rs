@@ -42,7 +42,7 @@ pub fn encode_delta(entry: &[u8], store: &Store) -> String {
             literal.extend(field);
         }
     }
-    encode_token(postcard::to_allocvec(&segments).expect("segments are serializable"))
+    encode_token(postcard::to_vec(&segments).expect("segments are serializable"))
 }
 
 /// Reverses [`encode_delta`]. Returns `None` if the token is malformed, and also in these cases:
