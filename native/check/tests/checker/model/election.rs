@@ -47,7 +47,7 @@ impl Handler<'_> {
     fn campaign(&mut self) {
         self.state_mut().term += 1;
         self.state_mut().role = Role::Candidate;
-        self.state_mut().voted_for = Some(self.id).filter(|_| !self.has_quirk(NoSelfVote));
+        self.state_mut().voted_for = (!self.has_quirk(NoSelfVote)).then_some(self.id);
         self.node.pre_votes = None;
         self.drop_pending_requests();
         let state = self.state();
