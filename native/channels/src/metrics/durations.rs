@@ -6,12 +6,11 @@ use prometheus_client::metrics::MetricType;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Upper bounds, in seconds. etcd's alerts need some on both sides of 0.15, 0.5 and 1. The library
-/// writes the last one as `+Inf`.
+/// Upper bounds, in seconds. etcd's alerts need some on both sides of 0.15, 0.5 and 1.
 #[rustfmt::skip]
 const BOUNDS: [f64; 17] = [
     0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
-    10.0, f64::MAX,
+    10.0, f64::INFINITY,
 ];
 
 /// A duration histogram.
