@@ -34,8 +34,8 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         check.args(selection.split(' '));
         // Run the lints too. They find code that is dead on this target because only Linux uses it.
         check.args(["--", lint_level(workspace)?]);
-        // Nothing is linked, so `true` can stand in for the C compiler and archiver.
-        for tool in ["CC", "AR"] {
+        // Nothing is linked, so `true` can stand in for the compilers and the archiver.
+        for tool in ["CC", "CXX", "AR"] {
             check.env(format!("{tool}_{}", target.replace('-', "_")), "true");
         }
         run_checked(&mut check)
