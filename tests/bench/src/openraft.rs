@@ -8,6 +8,7 @@ use crate::harness::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
 use futures_util::TryStreamExt;
 use host::{Command, Connection, Log, Router, StateMachine, Types};
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::WriteOption;
 use openraft::{Config, SnapshotPolicy};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -77,7 +78,7 @@ impl RaftCluster for Openraft {
             }
             let copies = commands.iter().map(|command| Command::copy(command));
             let mut results = leader
-                .client_write_many(copies)
+                .client_write_many(copies, WriteOption::default())
                 .await
                 .expect("the batch should be accepted");
             while let Some(result) = results
