@@ -106,6 +106,12 @@ pub fn pass_to(command: &mut Command, heeded: &'static [c_int]) {
             for stream in STREAMS.filter(|stream| CLOSED.contains(*stream)) {
                 libc::close(stream);
             }
+            // Our allocator turns huge pages off before `record` runs, and a child would inherit that.
+            #[cfg(target_os = "linux")]
+            {
+                let zero: libc::c_ulong = 0;
+                libc::prctl(libc::PR_SET_THP_DISABLE, zero, zero, zero, zero);
+            }
             Ok(())
         });
     }
