@@ -1,7 +1,7 @@
-//! The signal dispositions, signal mask, standard streams and process group with which this process was started.
+//! The signal state, standard streams, process group and huge-page setting with which this process was started.
 //!
-//! A job or a restarted node must get the same ones. Rust's runtime ignores SIGPIPE and reopens closed
-//! streams before `main`, so they are recorded even earlier, by a constructor.
+//! A job or a restarted node must get the same ones. Before `main`, Rust's runtime ignores SIGPIPE and
+//! reopens closed streams, and mimalloc disables huge pages. So a constructor records them even earlier.
 
 #![allow(unsafe_code)]
 
@@ -21,6 +21,11 @@ const STREAMS: RangeInclusive<c_int> = 0..=2;
 static IGNORED: NumberSet = NumberSet::new();
 static BLOCKED: NumberSet = NumberSet::new();
 static CLOSED: NumberSet = NumberSet::new();
+#[cfg(target_os = "linux")]
+static HAD_HUGE_PAGES: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
+/// An unused argument of `prctl`, which must be zero in all 64 bits.
+#[cfg(target_os = "linux")]
+const ZERO: libc::c_ulong = 0;
 
 /// A bit set of signal numbers (1 to 64) or file descriptors. Each number uses the bit `number %
 /// 64`.
@@ -40,13 +45,13 @@ impl NumberSet {
     }
 }
 
-/// Makes the loader call [`record`] before `main`.
+/// Makes the loader call [`record`] before `main`, and before mimalloc's constructor, whose priority is 101.
 #[used]
 #[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func"))]
-#[cfg_attr(not(target_os = "macos"), unsafe(link_section = ".init_array"))]
+#[cfg_attr(not(target_os = "macos"), unsafe(link_section = ".init_array.00100"))]
 static RECORD: extern "C" fn() = record;
 
-/// Records which signals are ignored or blocked, and which standard streams are closed.
+/// Records the ignored and blocked signals, the closed standard streams and the huge-page setting.
 extern "C" fn record() {
     // SAFETY: These calls only read the process's state into local structs, for which zeros are valid.
     unsafe {
@@ -66,6 +71,10 @@ extern "C" fn record() {
         }
         for stream in STREAMS.filter(|stream| libc::fcntl(*stream, libc::F_GETFD) < 0) {
             CLOSED.insert(stream);
+        }
+        #[cfg(target_os = "linux")]
+        if libc::prctl(libc::PR_GET_THP_DISABLE, ZERO, ZERO, ZERO, ZERO) == 0 {
+            HAD_HUGE_PAGES.store(true, Relaxed);
         }
     }
 }
@@ -106,11 +115,9 @@ pub fn pass_to(command: &mut Command, heeded: &'static [c_int]) {
             for stream in STREAMS.filter(|stream| CLOSED.contains(*stream)) {
                 libc::close(stream);
             }
-            // Our allocator turns huge pages off before `record` runs, and a child would inherit that.
             #[cfg(target_os = "linux")]
-            {
-                let zero: libc::c_ulong = 0;
-                libc::prctl(libc::PR_SET_THP_DISABLE, zero, zero, zero, zero);
+            if HAD_HUGE_PAGES.load(Relaxed) {
+                libc::prctl(libc::PR_SET_THP_DISABLE, ZERO, ZERO, ZERO, ZERO);
             }
             Ok(())
         });

@@ -126,14 +126,6 @@ fn job_gets_lock_key_and_signals_and_sets_exit_status() {
     assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
 }
 
-#[test]
-#[cfg(target_os = "linux")]
-fn job_may_use_huge_pages() {
-    let cluster = started(1);
-    let job = start(&cluster, "lock job", "grep THP_enabled /proc/self/status");
-    assert_eq!(job.line(), "THP_enabled:\t1");
-}
-
 /// The lock is lost when its key is deleted, and when its lease cannot be renewed.
 #[test]
 fn job_is_killed_when_lock_is_lost() {

@@ -34,6 +34,27 @@ fn shell(cluster: &Cluster, script: &str) -> Command {
     shell
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
+fn job_inherits_the_huge_page_setting() {
+    let cluster = started(1);
+    for disabled in [0, 1] {
+        let script = "grep THP_enabled /proc/self/status";
+        let mut command = with_shell_job(&cluster, "lock job", script);
+        // SAFETY: The closure makes one system call.
+        unsafe {
+            command.pre_exec(move || {
+                let (value, zero): (libc::c_ulong, libc::c_ulong) = (disabled, 0);
+                libc::prctl(libc::PR_SET_THP_DISABLE, value, zero, zero, zero);
+                Ok(())
+            });
+        }
+        let job = in_new_unix_session(command, NO_TERMINAL);
+        assert_eq!(job.line(), format!("THP_enabled:\t{}", 1 - disabled));
+    }
+}
+
 pub fn pid(line: &str) -> Pid {
     Pid::from_raw(line.parse().unwrap()).unwrap()
 }
