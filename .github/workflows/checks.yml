@@ -35,7 +35,8 @@ jobs:
       # Tests create network namespaces and mount file systems. The init process reaps what they kill.
       options: --privileged --init
     steps:
-      - run: apt-get update && apt-get install --yes --no-install-recommends git curl ca-certificates bzip2 zstd
+      # Node.js needs libatomic1.
+      - run: apt-get update && apt-get install --yes --no-install-recommends git curl ca-certificates bzip2 zstd libatomic1
       - uses: actions/checkout@v6
         with:
           # The upgrade tests build released commits.
