@@ -1,5 +1,6 @@
 //! `raftwerk check --open` plays a failure step by step.
 
+use crate::playground::helpers::wait_for_whole_logs;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Process, Signal, Viewport, artifact, binary, root, until};
 use std::path::Path;
@@ -53,6 +54,7 @@ async fn failure_viewer_shows_snapshots_and_reads() -> Result<()> {
         .await?;
     browser.find(".snapshot").await?;
     browser.find("[data-entry][title*='read']").await?;
+    wait_for_whole_logs(&browser, 844, 390).await?;
     browser.ensure_no_console_errors().await
 }
 

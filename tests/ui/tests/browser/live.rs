@@ -2,6 +2,7 @@
 
 use crate::history::without_replays;
 use crate::own_nodes::fill;
+use crate::playground::helpers::wait_for_whole_logs;
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until, until_true};
 use std::process::Command;
@@ -390,6 +391,18 @@ async fn press_button(browser: &Browser, name: &str) -> Result<()> {
         if (!b || b.disabled) return false; b.click(); return true;"
     );
     browser.wait_for(&script).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn every_log_fits_a_low_window() -> Result<()> {
+    let live = Live::start()?;
+    let mut browser = without_replays(Viewport::DESKTOP).await?;
+    browser.goto(&format!("{}/?mode=live", live.url())).await?;
+    leader(&browser).await?;
+    for (width, height) in [(844, 390), (932, 430), (390, 664)] {
+        wait_for_whole_logs(&browser, width, height).await?;
+    }
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! Slow-motion replays of real processes: in Live, from a saved file, and on the static site.
 
 use crate::history::{cluster as play, drop_file, leader};
+use crate::playground::helpers::{resize, wait_until_uncovered};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, cli, cluster, until};
 
@@ -189,4 +190,14 @@ async fn the_static_site_has_a_recorded_failover() -> Result<()> {
         .wait_for_text("#live-notice", "five real processes")
         .await?;
     browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn every_phase_is_readable_in_a_low_window() -> Result<()> {
+    let (site, _directory) = crate::site::serve()?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let url = format!("{}raftwerk/index.html?mode=live", site.url());
+    browser.goto(&url).await?;
+    resize(&browser, 844, 390).await?;
+    wait_until_uncovered(&browser, ".phases b").await
 }

@@ -3,7 +3,7 @@
 
 use super::helpers::{
     NEXT_PAINT, leader, open_playground, open_playground_with, open_stage, open_tab, open_url, put,
-    resize, speed_up, wait_until_uncovered,
+    resize, speed_up, wait_for_whole_logs, wait_until_uncovered,
 };
 use super::overlap::{overlaps, overlaps_at};
 use super::present::page_to_caption;
@@ -435,6 +435,20 @@ async fn phone_has_room_for_every_node_and_its_log() -> Result<()> {
         };
         fits.await
             .with_context(|| format!("{query} at {width}x{height}"))?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn wrapped_legend_covers_no_log() -> Result<()> {
+    let (browser, _server) = open_url(Viewport::PHONE, "?nodes=3").await?;
+    browser.find(".legend").await?;
+    // Like a wide font or a long translation, this takes more lines than any layout reserves.
+    browser
+        .script("document.querySelector('.legend').style.width = '0'")
+        .await?;
+    for (width, height) in [(390, 664), (844, 390)] {
+        wait_for_whole_logs(&browser, width, height).await?;
     }
     Ok(())
 }
