@@ -2,7 +2,7 @@
 
 use crate::history::without_replays;
 use crate::own_nodes::fill;
-use crate::playground::helpers::wait_for_whole_logs;
+use crate::playground::helpers::{resize, wait_for_whole_logs};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until, until_true};
 use std::process::Command;
@@ -395,13 +395,20 @@ async fn press_button(browser: &Browser, name: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn every_log_fits_a_low_window() -> Result<()> {
+async fn logs_and_status_fit_small_windows() -> Result<()> {
     let live = Live::start()?;
     let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     leader(&browser).await?;
     for (width, height) in [(844, 390), (932, 430), (390, 664)] {
         wait_for_whole_logs(&browser, width, height).await?;
+    }
+    let status_clears_navigation = "const box = css => document.querySelector(css).getBoundingClientRect(), \
+        status = box('#identity b'), link = box('#mode-live'); \
+        return status.left >= link.right || status.top >= link.bottom";
+    for width in [1100, 1240] {
+        resize(&browser, width, 700).await?;
+        browser.wait_for(status_clears_navigation).await?;
     }
     Ok(())
 }
