@@ -23,6 +23,9 @@ const SCRIPT: &str = r"
     all('[data-action=write]')[0].click();
     await until(() => all('.cell.committed').some(cell => cell.textContent.startsWith('x=7')));
     dump('committed\n');
+    all('.logs-card')[0].style.height = '0';
+    await until(() => all('.logs-card, .log-table').every(box => box.scrollHeight <= box.clientHeight));
+    dump('the logs keep their room\n');
     ui.document.body.dispatchEvent(new ui.KeyboardEvent('keydown', { key: 's', bubbles: true }));
     await until(() => all('.spacetime').length && !all('.logs-card')[0].offsetHeight);
     dump('the diagram has its column\n');";
@@ -53,7 +56,12 @@ async fn firefox_replays_a_link_and_commits_a_write() -> Result<()> {
     firefox.arg(profile.path()).arg(server.url());
     firefox.env("HOME", profile.path());
     let mut firefox = Process::start(firefox, &profile.path().join("output.log"))?;
-    for stage in ["replayed to", "committed", "the diagram has its column"] {
+    for stage in [
+        "replayed to",
+        "committed",
+        "the logs keep their room",
+        "the diagram has its column",
+    ] {
         let reached = until_true(stage, async || {
             firefox.ensure_running()?;
             Ok(firefox.output().contains(stage))

@@ -29,6 +29,17 @@ async fn playground_commits_a_write_and_drags_select_no_text() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn logs_card_does_not_shrink_below_its_logs() -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let browser = Browser::open_webkit().await?;
+    browser.goto(&(server.url() + "?mode=playground")).await?;
+    browser.find(".log-name").await?;
+    let fits = "document.querySelector('.logs-card').style.height = '0'; \
+        return [...document.querySelectorAll('.logs-card, .log-table')].every(box => box.scrollHeight <= box.clientHeight)";
+    browser.wait_for(fits).await.map(drop)
+}
+
 /// Enables authentication, and signs in on the second try. The browser's own password dialog would
 /// keep the form from reporting the first.
 async fn signed_in(url: &str) -> Result<Browser> {

@@ -201,8 +201,8 @@ pub async fn wait_until_uncovered(browser: &Browser, css: &str) -> Result<()> {
 /// Resizes the window, and waits until the logs card shows every log without scrolling.
 pub async fn wait_for_whole_logs(browser: &Browser, width: u32, height: u32) -> Result<()> {
     resize(browser, width, height).await?;
-    let fits = "const table = document.querySelector('.log-table'); \
-        return !!table?.querySelector('.log-name') && table.scrollHeight <= table.clientHeight";
+    let fits = "return !!document.querySelector('.log-name') \
+        && [...document.querySelectorAll('.logs-card, .log-table')].every(box => box.scrollHeight <= box.clientHeight)";
     let found = browser.wait_for(fits).await.map(drop);
     found.with_context(|| format!("a log is cut off at {width}x{height}"))
 }
