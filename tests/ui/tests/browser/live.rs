@@ -397,7 +397,7 @@ async fn press_button(browser: &Browser, name: &str) -> Result<()> {
 #[tokio::test]
 async fn logs_and_status_fit_small_windows() -> Result<()> {
     let live = Live::start()?;
-    let mut browser = without_replays(Viewport::DESKTOP).await?;
+    let browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     leader(&browser).await?;
     for (width, height) in [(844, 390), (932, 430), (390, 664)] {
