@@ -23,7 +23,7 @@ const SCRIPT: &str = r"
     all('[data-action=write]')[0].click();
     await until(() => all('.cell.committed').some(cell => cell.textContent.startsWith('x=7')));
     dump('committed\n');
-    all('.logs-card')[0].style.height = '0';
+    all('.logs-card')[0].style.setProperty('--logs-size', '0px');
     await until(() => all('.logs-card, .log-table').every(box => box.scrollHeight <= box.clientHeight));
     dump('the logs keep their room\n');
     ui.document.body.dispatchEvent(new ui.KeyboardEvent('keydown', { key: 's', bubbles: true }));

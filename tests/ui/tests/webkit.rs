@@ -35,7 +35,7 @@ async fn logs_card_does_not_shrink_below_its_logs() -> Result<()> {
     let browser = Browser::open_webkit().await?;
     browser.goto(&(server.url() + "?mode=playground")).await?;
     browser.find(".log-name").await?;
-    let fits = "document.querySelector('.logs-card').style.height = '0'; \
+    let fits = "document.querySelector('.logs-card').style.setProperty('--logs-size', '0px'); \
         return [...document.querySelectorAll('.logs-card, .log-table')].every(box => box.scrollHeight <= box.clientHeight)";
     browser.wait_for(fits).await.map(drop)
 }
