@@ -453,6 +453,22 @@ async fn wrapped_legend_covers_no_log() -> Result<()> {
     Ok(())
 }
 
+/// The rows' height selects their style, so a style that changed that height would flicker forever.
+#[tokio::test]
+async fn row_style_leaves_the_room_for_rows_unchanged() -> Result<()> {
+    let (browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    browser.find(".log-name").await?;
+    let heights = "return [1, 2].map(() => { \
+        document.querySelector('section.logs').classList.toggle('one-line'); \
+        return document.querySelector('.log-frame').offsetHeight })";
+    for (width, height) in [(1440, 900), (1366, 610), (844, 390)] {
+        resize(&browser, width, height).await?;
+        let found = browser.script(heights).await?;
+        ensure!(found[0] == found[1], "{width}x{height}: {found}");
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn controls_fit_a_phone() -> Result<()> {
     for query in ["?ranges", "?mode=playground", "?lesson=figure-8&view=embed"] {
