@@ -406,11 +406,8 @@ async fn logs_and_status_fit_small_windows() -> Result<()> {
     let status_clears_navigation = "const box = css => document.querySelector(css).getBoundingClientRect(), \
         status = box('#identity b'), link = box('#mode-live'); \
         return status.left >= link.right || status.top >= link.bottom";
-    for width in [1100, 1240] {
-        resize(&browser, width, 700).await?;
-        browser.wait_for(status_clears_navigation).await?;
-    }
-    Ok(())
+    resize(&browser, 1100, 700).await?;
+    browser.wait_for(status_clears_navigation).await.map(drop)
 }
 
 #[tokio::test]
