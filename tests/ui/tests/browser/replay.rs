@@ -199,5 +199,10 @@ async fn every_phase_is_readable_in_a_low_window() -> Result<()> {
     let url = format!("{}raftwerk/index.html?mode=live", site.url());
     browser.goto(&url).await?;
     resize(&browser, 844, 390).await?;
+    browser.find(".phases").await?;
+    // Beside a live cluster's buttons, the phases have only this much room.
+    browser
+        .script("document.getElementById('replay-details').style.maxWidth = '250px'")
+        .await?;
     wait_until_uncovered(&browser, ".phases b").await
 }
