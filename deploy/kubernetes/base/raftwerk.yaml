@@ -95,7 +95,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: raftwerk }
       containers:
         - name: node
-          image: registry.example/raftwerk:0.11.0
+          image: registry.example/raftwerk:0.12.0
           args: [node, --config, /etc/raftwerk/$(POD_NAME).toml]
           env:
             - name: POD_NAME
