@@ -1,20 +1,13 @@
 //! Role-based access control, as in etcd: a user has roles, a role may read or write key intervals, and
 //! the role `root` may do everything. All APIs share these users, and this module is protocol-independent.
 //!
-//! This file has the data and its changes. `permissions` decides what a caller may do. `freshness`, `reads`
-//! and `tickets` keep those decisions current. Authentication needs cryptography and a clock, so it is left
-//! to the API.
+//! This file has the data and its changes. `permissions` decides what a caller may do, and
+//! [`freshness`](crate::freshness) keeps those decisions current. Authentication needs cryptography and a
+//! clock, so it is left to the API.
 
-mod freshness;
 mod permissions;
-mod reads;
-mod tickets;
 
-pub(crate) use freshness::PendingChanges;
-pub use freshness::{LeaseGuard, leases_of};
 pub use permissions::{Caller, Permission, Permissions};
-pub use reads::{KnownSettings, ServedRead, enabling_revision, permissions_changed};
-pub use tickets::{LeaseTicket, TicketStep};
 
 use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
 use serde::{Deserialize, Serialize};

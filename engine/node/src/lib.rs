@@ -24,6 +24,7 @@
 //! | `settings`  | the replicated cluster settings: users, alarms and the range map   |
 //! | `alarms`    | which writes the quota and the alarms forbid                       |
 //! | `access`    | users and roles, and what a caller may do                          |
+//! | `freshness` | how a permission check avoids outdated users and leases            |
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
 //! | `used_ids`  | which node IDs must never be given out again                       |
 //! | `backup`    | consistent backups across groups                                   |
@@ -31,7 +32,6 @@
 //! | `eviction`  | which entries a full table drops                                   |
 //! | `unapplied` | entries that may be committed, for a backup taken without a leader |
 
-#[cfg(not(feature = "mutants"))]
 pub mod access;
 #[cfg(not(feature = "mutants"))]
 pub mod admission;
@@ -45,7 +45,11 @@ pub mod comparison;
 pub mod eviction;
 #[cfg(not(feature = "mutants"))]
 pub mod forward;
+#[cfg(not(feature = "mutants"))]
+pub mod freshness;
 mod host;
+#[cfg(test)]
+mod layers;
 #[cfg(not(feature = "mutants"))]
 mod leases;
 #[cfg(not(feature = "mutants"))]

@@ -11,8 +11,8 @@ mod reads;
 mod snapshots;
 mod writes;
 
-use crate::access::PendingChanges;
 use crate::batching::Batcher;
+use crate::freshness::PendingChanges;
 use crate::host::{Accepted, Host, ReplicaOptions};
 use crate::leases::LeaseDeadlines;
 use crate::request::{ReadError, ReadPermit, ReplicaRequest, Reply};
@@ -377,7 +377,7 @@ impl<C> Replica<C> {
             }
             RequestState::Applied(outcome) => self.reply(caller, Reply::Write(outcome)),
             // A snapshot skipped the write's entry, so its result is unknown here.
-            _ => self.reply(caller, Reply::Write(crate::WriteOutcome::Unknown)),
+            _ => self.reply(caller, Reply::Write(crate::request::WriteOutcome::Unknown)),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The requests that a replica accepts, and its replies. All are plain data.
 
-use crate::access::LeaseGuard;
+use crate::freshness::LeaseGuard;
 use crate::members::MembershipError;
 use raftwerk_core::{Index, Members, Outcome, Payload, ReadPath, Refusal, Span, Time};
 use raftwerk_kv::CommandResult;

@@ -25,8 +25,10 @@
 //! ```
 //!
 //! All three are stored, sent and hashed as plain numbers.
+//!
+//! [`KeyRange::replica_on`]: crate::ranges::KeyRange::replica_on
+//! [`KeyRange::node_of`]: crate::ranges::KeyRange::node_of
 
-use crate::ranges::{KeyRange, Replica};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -105,19 +107,5 @@ impl GroupId {
 impl fmt::LowerHex for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::LowerHex::fmt(&self.0, f)
-    }
-}
-
-impl KeyRange {
-    /// The range's replica on a node.
-    #[must_use]
-    pub fn replica_on(&self, node: NodeId) -> Option<&Replica> {
-        self.replicas.iter().find(|replica| replica.node == node)
-    }
-
-    /// The node of a replica.
-    #[must_use]
-    pub fn node_of(&self, id: ReplicaId) -> Option<NodeId> {
-        Some(self.replicas.iter().find(|replica| replica.id == id)?.node)
     }
 }

@@ -21,6 +21,7 @@
 //! | `encoding` | users' files or URLs, and any crate                  |
 //! | `entries`  | a node and its log: are entries intact and readable? |
 //! | `ranges`   | all nodes: the map of ranges, and its rules          |
+//! | `reason`   | a placement decision and a reader                    |
 //! | `record`   | a node and its own log file                          |
 //! | `snapshot` | a node and its own snapshot files                    |
 //! | `transaction` | a client and any node: bodies of transactions     |
@@ -34,6 +35,8 @@ mod event_json;
 pub mod explain;
 pub mod frame;
 pub mod ids;
+#[cfg(test)]
+mod layers;
 pub mod lease;
 mod message_view;
 pub mod metrics;
@@ -45,6 +48,7 @@ pub mod peer_url;
 pub mod problem;
 #[cfg(not(feature = "mutants"))]
 pub mod ranges;
+pub mod reason;
 pub mod record;
 pub mod recording;
 pub mod snapshot;

@@ -18,7 +18,6 @@ mod keys;
 mod migration;
 mod placement;
 mod plan;
-mod reason;
 mod recovery;
 mod requests;
 mod scaling;
@@ -37,11 +36,11 @@ pub use health::{Health, HealthTracker};
 pub use keys::{DNS_PREFIX, range_keys};
 pub use migration::{KeyMigration, MigrationEvent, MigrationPhase};
 pub use plan::{Migration, MigrationSize, RangePlan};
-pub use reason::{Clause, Reason};
 pub use requests::check_name;
 pub use steps::{LeaderReport, ReconfigureStep};
 
 use crate::ids::{GroupId, NodeId, ReplicaId};
+use crate::reason::Reason;
 use serde::{Deserialize, Serialize};
 
 /// The name of the default Raft group, which stores every key that no range (shard) covers.
@@ -374,6 +373,18 @@ impl RangeMap {
 }
 
 impl KeyRange {
+    /// The range's replica on a node.
+    #[must_use]
+    pub fn replica_on(&self, node: NodeId) -> Option<&Replica> {
+        self.replicas.iter().find(|replica| replica.node == node)
+    }
+
+    /// The node of a replica.
+    #[must_use]
+    pub fn node_of(&self, id: ReplicaId) -> Option<NodeId> {
+        Some(self.replicas.iter().find(|replica| replica.id == id)?.node)
+    }
+
     /// Whether one of the range's replicas is being added, removed or moved to another node.
     fn is_moving(&self) -> bool {
         // `moving` is the map generation in which the move started, or 0 without a move.

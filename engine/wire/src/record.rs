@@ -28,7 +28,7 @@
 //! **To change the format** ([`Record`], [`FileStart`], or the core types inside them, such as `Entry`,
 //! `EntryBody`, `Members` and `HardState`): postcard is positional and has no defaults, so any
 //! change alters the bytes. Raise [`FORMAT`], keep the old types for reading old files
-//! (`raftwerk_disk::older_versions`), and write the new format only when no node needs to
+//! (`raftwerk_disk::wal::older_versions`), and write the new format only when no node needs to
 //! downgrade. The header and the leading [`FileIdentity`] must never change, because older versions use
 //! them to recognize a newer file.
 //!

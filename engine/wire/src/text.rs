@@ -48,23 +48,11 @@ macro_rules! t {
     ($key:expr, $($name:ident $(= $value:expr)?),+ $(,)?) => {
         $crate::text::fill(
             crate::text::get($key),
-            &[$((stringify!($name), &$crate::t!(@value $name $($value)?))),+],
+            &[$((stringify!($name), &$crate::text::t!(@value $name $($value)?))),+],
         )
     };
 }
 pub use t;
-
-/// Builds a [`Reason`](crate::ranges::Reason), with the syntax of [`t!`](crate::t). Values whose name ends
-/// in `node` are node IDs.
-#[macro_export]
-macro_rules! reason {
-    ($key:expr $(, $name:ident $(= $value:expr)?)* $(,)?) => {
-        $crate::ranges::Reason::new(
-            $key,
-            &[$((stringify!($name), &$crate::t!(@value $name $($value)?))),*],
-        )
-    };
-}
 
 /// Messages by key, in the order of [`LANGUAGES`].
 pub struct Catalog(pub BTreeMap<&'static str, [&'static str; LANGUAGES.len()]>);

@@ -1,6 +1,7 @@
 //! The error of a node that did not start, or had to stop.
 
-use raftwerk_disk::identity::{DataError, RandomError};
+use raftwerk_disk::data_dir::DataError;
+use raftwerk_disk::identity::RandomError;
 use raftwerk_wire::newer::NewerVersionError;
 use std::fmt;
 

@@ -7,8 +7,8 @@
 
 use crate::clock;
 use raftwerk_core::{Entry, EntryBody, Time};
-use raftwerk_node::access::{KnownSettings, enabling_revision};
 use raftwerk_node::comparison::Divergence;
+use raftwerk_node::freshness::{KnownSettings, enabling_revision};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ids::{GroupId, ReplicaId};
 use std::sync::Arc;

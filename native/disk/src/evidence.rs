@@ -227,32 +227,3 @@ pub(crate) fn group_name(group: GroupId) -> String {
         _ => format!("range group {group}"),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::identity::write_json;
-    use crate::recover::tests::survivor;
-    use raftwerk_core::{LogId, Members, Membership};
-
-    #[test]
-    fn advice_depends_on_the_other_members() {
-        let temp = tempfile::tempdir().unwrap();
-        let path = temp.path();
-        assert!(advice(path).contains("without --bootstrap"));
-        survivor(path, 1);
-        assert!(advice(path).contains("without --bootstrap"));
-        for (learners, expected) in [
-            (vec![], "no other voter has a copy"),
-            (vec![ReplicaId(7)], "learner such as node 7"),
-        ] {
-            let members = Members {
-                learners,
-                ..Members::of_voters([ReplicaId(2)])
-            };
-            let id = LogId::new(3, 2);
-            write_json(path, "members.json", &Membership { id, members }).unwrap();
-            assert!(advice(path).contains(expected), "{}", advice(path));
-        }
-    }
-}

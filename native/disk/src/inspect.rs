@@ -12,12 +12,13 @@ use crate::evidence::{Evidence, group_name};
 use crate::identity::{
     Addresses, DirLock, Identity, JOINING_FILE, check_layout, is_rebuilt, read_json,
 };
-use crate::older_versions::{self, suspect_file::SUSPECT_FILE};
+use crate::older_versions;
 use crate::ownership::{AccessDenied, check_readable};
 use crate::recover::{DIVERGED, GroupState};
 use crate::snapshots::boot;
 use crate::snapshots::directory::SnapshotDir;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly};
+use crate::wal::older_versions::suspect_file::SUSPECT_FILE;
 use crate::wal::{Files, MAIN, State, TornTail, WalError};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, SnapshotMeta};
 use raftwerk_node::admission::joining::JoinState;
@@ -543,4 +544,21 @@ fn newest_membership(
         outgoing: ids(&members.outgoing),
         learners: ids(&members.learners),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::inspect;
+    use crate::recover::tests::survivor_with_divergence;
+    use raftwerk_wire::ids::ReplicaId;
+
+    #[test]
+    fn only_own_divergence_is_damage() {
+        for (wrong, reports) in [(1, 0), (2, 1)] {
+            let temp = tempfile::tempdir().unwrap();
+            survivor_with_divergence(temp.path(), ReplicaId(wrong));
+            let damage = inspect(temp.path(), None).unwrap().damage;
+            assert_eq!(damage.len(), reports, "{damage:?}");
+        }
+    }
 }

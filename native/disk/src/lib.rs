@@ -4,7 +4,9 @@
 //!
 //! | Module           | Purpose                                                       |
 //! |------------------|---------------------------------------------------------------|
-//! | `identity`       | The directory's lock, owner and metadata files                |
+//! | `identity`       | The directory's owner and metadata files                      |
+//! | `data_dir`       | Locks the directory, and reads and writes those files         |
+//! | `location`       | Validates the path of a new directory                         |
 //! | `wal`            | The write-ahead log and its recovery                          |
 //! | `flusher`        | The thread that writes the WAL                                |
 //! | `snapshots`      | Snapshot files, and the thread that writes them               |
@@ -17,17 +19,21 @@
 //! | `recover`        | Creates a new cluster from the last surviving directory       |
 //! | `replace`        | Replaces a file atomically                                    |
 //! | `backup`         | The backup file format                                        |
-//! | `older_versions` | Readers and converters for older on-disk formats              |
+//! | `older_versions` | Converts the layout of older directories                      |
 
 #[cfg(not(feature = "mutants"))]
 pub mod backup;
 pub mod boot;
+pub mod data_dir;
 pub mod evidence;
 pub mod flusher;
 #[cfg(not(feature = "mutants"))]
 pub mod identity;
 pub mod inspect;
+#[cfg(test)]
+mod layers;
 pub mod limits;
+pub mod location;
 pub mod monitor;
 pub mod older_versions;
 pub mod ownership;

@@ -405,7 +405,7 @@ fn cannot_rewrite(name: &str, err: &dyn std::fmt::Display) -> FileLoss {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::DataDir;
+    use crate::data_dir::DataDir;
     use crate::recover::tests::{open_wal, survivor, write_snapshot};
     use crate::snapshots::directory::staged_name;
     use crate::wal::{LogFile, MAIN};

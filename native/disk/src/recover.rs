@@ -23,9 +23,10 @@ pub mod switch;
 pub(crate) mod tests;
 
 use crate::backup::RevisionClock;
+use crate::data_dir::{DataDir, DataError};
 use crate::evidence::{Evidence, LOG_DELETED};
-use crate::identity::{Addresses, DataDir, FORMAT, Identity, RANGES, generate_id};
-use crate::identity::{DataError, LOCATIONS_FILE, RandomError, read_json, write_json};
+use crate::identity::{Addresses, FORMAT, Identity, RANGES, generate_id};
+use crate::identity::{LOCATIONS_FILE, RandomError, read_json, write_json};
 use crate::older_versions;
 use crate::ownership::{AccessDenied, check_readable};
 use crate::volume::is_mount_point;

@@ -89,6 +89,7 @@ mod evicted;
 pub mod faulty;
 mod files;
 pub mod inspect;
+pub mod older_versions;
 mod open;
 mod read;
 mod removal;
@@ -123,8 +124,8 @@ use crate::limits::{
     BLOCK_BYTES, EARLY_FILES, SEGMENT_BYTES, SEGMENT_GROWTH, SPARE_SEGMENTS,
     SPARE_SEGMENTS_OF_LONG_LOG,
 };
-use crate::older_versions::suspect_file::SUSPECT_FILE;
 use encoder::Encoder;
+use older_versions::suspect_file::SUSPECT_FILE;
 use raftwerk_core::{Term, Write};
 use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::newer::NewerVersionError;

@@ -204,7 +204,8 @@ mod tests {
     use super::*;
     use crate::snapshot_transfer::tests::harness;
     use raftwerk_core::LogId;
-    use raftwerk_disk::identity::{DataDir, FORMAT, Identity};
+    use raftwerk_disk::data_dir::DataDir;
+    use raftwerk_disk::identity::{FORMAT, Identity};
     use raftwerk_kv::{Command, Detail};
 
     #[tokio::test]

@@ -33,7 +33,7 @@ impl PeerRecords {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_disk::identity::DataDir;
+    use raftwerk_disk::data_dir::DataDir;
 
     /// Node 4 was removed before the upgrade, and the log no longer mentions it.
     #[test]

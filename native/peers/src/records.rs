@@ -6,9 +6,9 @@
 use parking_lot::Mutex;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
+use raftwerk_disk::data_dir::{DataDir, DataError};
 use raftwerk_disk::identity::{
-    Addresses, DATA_LOSS_FILE, DataDir, DataError, FORMAT, Identity, LOCATIONS_FILE, Levels,
-    RIVALS_FILE,
+    Addresses, DATA_LOSS_FILE, FORMAT, Identity, LOCATIONS_FILE, Levels, RIVALS_FILE,
 };
 use raftwerk_node::admission::{
     Admission, Exclusion, FormerMember, Locations, PeerDiskIds, UsedIds,

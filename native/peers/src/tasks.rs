@@ -2,7 +2,7 @@
 
 use crate::records::PeerRecords;
 use parking_lot::Mutex;
-use raftwerk_disk::identity::DataError;
+use raftwerk_disk::data_dir::DataError;
 use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ impl Tasks {
 mod tests {
     use super::*;
     use futures_util::FutureExt;
-    use raftwerk_disk::identity::DataDir;
+    use raftwerk_disk::data_dir::DataDir;
 
     #[tokio::test]
     async fn stopped_tasks_wait_for_a_background_write() {

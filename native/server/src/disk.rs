@@ -18,9 +18,10 @@ use messages::{REPAIRED, bootstrap_message, loss_error};
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Condition;
 use raftwerk_disk::boot::OtherNodes;
+use raftwerk_disk::data_dir::DataDir;
 use raftwerk_disk::evidence::{Evidence, LOG_DELETED};
 use raftwerk_disk::identity::{
-    self, DataDir, Identity, PORT_FILE, TLS_FLAGS_FILE, read_json, snapshot_dir_name,
+    self, Identity, PORT_FILE, TLS_FLAGS_FILE, read_json, snapshot_dir_name,
 };
 use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;

@@ -7,7 +7,7 @@ use super::corruption::{
 use crate::common::{Cluster, WITHOUT_ENTRIES};
 use raftwerk_core::{HardState, Index, Suspicion, Term};
 use raftwerk_disk::inspect::{CorruptionReport, Inspection, inspect};
-use raftwerk_disk::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
+use raftwerk_disk::wal::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::record::{HEADER_BYTES, Header};

@@ -5,7 +5,7 @@
 //! with repaired checksums, as a malicious peer would send them.
 
 use crate::meter::with_memory_limit;
-use raftwerk_disk::older_versions;
+use raftwerk_disk::wal::older_versions;
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_wire::frame::{self, Incoming};
 use raftwerk_wire::record::{self, Change, FileStart, HEADER_BYTES, Header, Record, RecordKind};

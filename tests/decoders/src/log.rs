@@ -7,7 +7,7 @@
 use crate::binary::repair_record;
 use crate::meter::{with_memory_limit, with_memory_limit_for_len};
 use raftwerk_core::{ClusterId, LogId};
-use raftwerk_disk::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
+use raftwerk_disk::wal::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use raftwerk_disk::wal::{Files, Groups, LogFile, Sizes, WATERMARK, Wal};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::record::{self, FORMAT, FileIdentity, Header};

@@ -1,7 +1,7 @@
 //! Classifies a failed attempt by whether it took effect and can be retried.
 
 use super::Leadership;
-use crate::{ReadError, WriteOutcome};
+use crate::request::{ReadError, WriteOutcome};
 use raftwerk_core::Refusal;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;

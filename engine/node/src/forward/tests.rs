@@ -1,7 +1,7 @@
 //! The retry rules. Times are in milliseconds, and the local node is node 1.
 
 use super::*;
-use crate::ReadError;
+use crate::request::ReadError;
 use raftwerk_core::{Refusal, Term};
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::problem::ErrorKind;

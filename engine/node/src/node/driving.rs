@@ -4,7 +4,9 @@
 //! may delay it or split it into batches.
 
 use super::{Caller, MAIN, Node, Recipient, Work};
-use crate::{Host, ReplicaInput, Reply};
+use crate::host::Host;
+use crate::replica::ReplicaInput;
+use crate::request::Reply;
 use raftwerk_core::trace::{Event, Timer};
 use raftwerk_core::{Index, SnapshotMeta, Time};
 use raftwerk_kv::Store;

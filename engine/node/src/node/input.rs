@@ -5,7 +5,7 @@ use super::{Call, Caller, Node, Output, Recipient, Rerouting};
 use crate::admission::{Meeting, PeerDiskIds};
 use crate::forward::Executor;
 use crate::locks::Waiter;
-use crate::{MemoryUsage, Replica};
+use crate::replica::{MemoryUsage, Replica};
 use raftwerk_core::Time;
 use raftwerk_kv::KeyValue;
 use raftwerk_wire::client::ChangeRequest;
@@ -23,7 +23,7 @@ pub enum Input<C> {
     /// Delay throttled writes until this time, for a backup. It replaces any earlier pause.
     PauseWrites(Time),
     /// An event for this group's replica. Messages are dropped until the node is admitted.
-    Replica(GroupId, crate::ReplicaInput),
+    Replica(GroupId, crate::replica::ReplicaInput),
     /// At startup: the WAL contains this replica of a group, or its tombstone.
     Restore(GroupId, record::Replica),
     /// Run this replica of a group.

@@ -1,10 +1,10 @@
 //! A node's options, calls and outputs.
 
-use crate::access::LeaseGuard;
 use crate::admission::{Admission, UsedIds};
 use crate::forward::{
     AttemptOutcome, Effect, Executor, Leadership, Policy, RequestError, RetryWindow,
 };
+use crate::freshness::LeaseGuard;
 use crate::placement::{self, ReplicaStep};
 use crate::request::{AdminOutcome, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::{ReadPath, Refusal, Span, Time};
@@ -319,7 +319,7 @@ pub enum Output<C> {
     /// This caller's input has taken effect.
     Done(C),
     /// Drop this replica, which may be slow.
-    Stopped(Box<crate::Replica<super::Recipient>>),
+    Stopped(Box<crate::replica::Replica<super::Recipient>>),
     /// A call has failed.
     Failed(C, RequestError<Box<AttemptError>>),
     /// Route a request again, and pass this state back if it fails again. `None` means giving up.

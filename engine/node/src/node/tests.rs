@@ -12,8 +12,10 @@ mod stalls;
 
 use super::*;
 use crate::forward::{RequestError, RetryWindow};
+use crate::host::Host;
 use crate::placement::{ReplicaStep, Timing};
-use crate::{Host, Replica, ReplicaInput, ReplicaRequest, Reply, WriteOutcome};
+use crate::replica::{Replica, ReplicaInput};
+use crate::request::{ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::{ClusterId, Config, Durable, HardState, Members, Message, Raft, Span};
 use raftwerk_kv::{Command, CommandResult, Store};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
@@ -149,12 +151,12 @@ impl Cluster {
     fn start(&mut self, node_index: usize, group: GroupId, id: ReplicaId, durable: Durable) {
         let seed = id;
         let config = Config::demo(id, ClusterId(u128::from(group.0) + 1), seed.0);
-        let options = crate::ReplicaOptions {
+        let options = crate::host::ReplicaOptions {
             node: NodeId(node_index as u64 + 1),
             group,
             needs_confirmed_map: group != MAIN,
             starting: self.starting,
-            ..crate::ReplicaOptions::server()
+            ..crate::host::ReplicaOptions::server()
         };
         let mut raft = Raft::boot(config, durable, self.now).unwrap();
         raft.set_adaptive_timeouts(self.has_adaptive_timeouts);

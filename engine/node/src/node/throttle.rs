@@ -2,7 +2,7 @@
 //! many are uncommitted, because a small write has to wait for everything ahead of it in the log.
 
 use super::{AttemptId, Call};
-use crate::ReplicaRequest;
+use crate::request::ReplicaRequest;
 use raftwerk_core::Time;
 use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;

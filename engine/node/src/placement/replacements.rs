@@ -6,8 +6,9 @@
 use super::{MemberState, Placement};
 use raftwerk_core::{Span, Time};
 use raftwerk_wire::client::MemberChange::{Demote, Remove};
-use raftwerk_wire::ranges::{Action, Decision, Health, Reason};
+use raftwerk_wire::ranges::{Action, Decision, Health};
 use raftwerk_wire::reason;
+use raftwerk_wire::reason::Reason;
 
 /// The time for a new node to record its zone, and whether it is preemptible.
 const LABEL_TIME: Span = Span::millis(1_000);

@@ -1,7 +1,7 @@
 //! Enforces a [`LeaseGuard`] when a request is ordered in the log.
 
 use super::Replica;
-use crate::access::LeaseGuard;
+use crate::freshness::LeaseGuard;
 use crate::request::{ReadError, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::Time;
 use raftwerk_core::trace::Role;

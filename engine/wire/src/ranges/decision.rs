@@ -1,8 +1,9 @@
 //! Placement decisions: changes to the range map or to the membership of `main`.
 
-use super::{KeyRange, MigrationEvent, NodeLabel, RangeMap, Reason, Replica};
+use super::{KeyRange, MigrationEvent, NodeLabel, RangeMap, Replica};
 use crate::client::MemberChange;
 use crate::ids::{GroupId, NodeId, ReplicaId};
+use crate::reason::Reason;
 
 /// The number of recent decisions that the map records.
 const MAX_REASONS: usize = 24;

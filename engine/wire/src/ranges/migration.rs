@@ -11,11 +11,10 @@
 //! step depends on where the replicas are, so they may move meanwhile.
 
 use super::error::RangeChangeError;
-use super::{
-    Action, Decision, KeyRange, MAIN, MAIN_GROUP, RangeMap, RangesView, Reason, range_keys,
-};
+use super::{Action, Decision, KeyRange, MAIN, MAIN_GROUP, RangeMap, RangesView, range_keys};
 use crate::ids::GroupId;
 use crate::reason;
+use crate::reason::Reason;
 use raftwerk_kv::Keys;
 use serde::{Deserialize, Serialize};
 

@@ -14,9 +14,10 @@
 //! Only one move runs at a time, not counting a range that has lost its majority. A majority of a
 //! range's replicas is alive after each move. In a stable cluster, the decisions terminate.
 
-use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView, Reason};
+use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView};
 use crate::ids::NodeId;
 use crate::reason;
+use crate::reason::Reason;
 
 /// A node with its load.
 pub(super) struct NodeLoad {

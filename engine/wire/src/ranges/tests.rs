@@ -2,6 +2,7 @@
 //! real groups.
 
 mod preemptible;
+mod reasons;
 mod recovery;
 mod voters;
 

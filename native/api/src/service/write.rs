@@ -12,7 +12,7 @@ use raftwerk_net::budget::response;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
-use raftwerk_node::access::leases_of;
+use raftwerk_node::freshness::leases_of;
 use raftwerk_wire::access::PermissionType;
 use raftwerk_wire::problem::ErrorKind;
 

@@ -8,7 +8,7 @@ use crate::client::ClientFlags;
 use anyhow::{Result, anyhow};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, FromArgMatches, ValueHint};
-use raftwerk_disk::identity::location::check_expanded;
+use raftwerk_disk::location::check_expanded;
 use raftwerk_wire::ranges::MAIN;
 use std::path::Path;
 

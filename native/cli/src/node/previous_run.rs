@@ -5,7 +5,8 @@
 
 use anyhow::{Result, anyhow};
 use raftwerk_core::ClusterId;
-use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_json};
+use raftwerk_disk::data_dir::DataDir;
+use raftwerk_disk::identity::{Addresses, Identity, read_json};
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::volume::has_log;
 use raftwerk_server::options::ClusterInfo;
@@ -40,7 +41,7 @@ impl PreviousRun {
             finished.map_err(|error| anyhow!("{}: {error}", data.display()))?;
         }
         let unusable = |name: &str, reason: String| {
-            let advice = raftwerk_disk::identity::advice(data, name);
+            let advice = raftwerk_disk::data_dir::advice(data, name);
             anyhow!(
                 "{} cannot be used: {reason}. {advice}",
                 data.join(name).display()

@@ -5,8 +5,8 @@
 //! directory.
 
 use anyhow::{Result, anyhow, bail};
-use raftwerk_disk::identity::location::{self, Owner};
 use raftwerk_disk::identity::{DirLock, private, write_json};
+use raftwerk_disk::location::{self, Owner};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
 use std::io;

@@ -129,7 +129,7 @@ fn resume_interrupted(dir: &Path) -> Result<Option<Output>> {
     if !switch::is_pending(dir) {
         return Ok(None);
     }
-    let locked = raftwerk_disk::identity::DataDir::lock(dir)?;
+    let locked = raftwerk_disk::data_dir::DataDir::lock(dir)?;
     let last_run = LastRun::read(dir);
     switch::finish(dir).map_err(|error| failed(&error))?;
     let identity = locked.identity()?;

@@ -10,7 +10,7 @@
 //!
 //! Every write replaces the whole file, so a destroyed replica's records are removed from it.
 
-use crate::Progress;
+use crate::progress::Progress;
 use crate::wal::{Files, LogFile, MAIN, is_same_file, open_or_create};
 use parking_lot::{Condvar, Mutex};
 use raftwerk_core::{Index, LogId};

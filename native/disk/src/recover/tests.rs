@@ -1,7 +1,8 @@
 //! A recovered directory contains everything that the old one did.
 
 use super::*;
-use raftwerk_core::{Entry, EntryBody, HardState, LogId, Term, Write, WriteSeq};
+use crate::evidence::advice;
+use raftwerk_core::{Entry, EntryBody, HardState, LogId, Membership, Term, Write, WriteSeq};
 use raftwerk_kv::{Command, Request};
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 
@@ -66,6 +67,18 @@ pub(crate) fn write_snapshot(path: &Path, keys: u64) -> LogId {
     main.bootstrap(path, OLD, MAIN, ReplicaId(2), |revision| revision + 1)
         .unwrap();
     main.last
+}
+
+/// Creates a [`survivor`] whose settings say that this replica of `main` has diverged.
+pub(crate) fn survivor_with_divergence(path: &Path, replica: ReplicaId) {
+    survivor(path, 3);
+    let mut main = Survivor::read(path).unwrap().main;
+    let mut settings = Settings::of(&main.store);
+    let divergence = settings.diverged.entry(MAIN).or_default();
+    divergence.replicas.insert(replica);
+    main.set_settings(&settings).unwrap();
+    let install = main.bootstrap(path, OLD, MAIN, ReplicaId(2), |revision| revision + 1);
+    open_wal(path).append(&[(MAIN, install.unwrap())]).unwrap();
 }
 
 /// Every file with its content, except the lock.
@@ -245,20 +258,32 @@ fn only_own_divergence_is_a_loss() {
     for (wrong, reports) in [(1, 0), (2, 1)] {
         let temp = tempfile::tempdir().unwrap();
         let path = temp.path();
-        survivor(path, 3);
-        let mut main = Survivor::read(path).unwrap().main;
-        let mut settings = Settings::of(&main.store);
-        let divergence = settings.diverged.entry(MAIN).or_default();
-        divergence.replicas.insert(ReplicaId(wrong));
-        main.set_settings(&settings).unwrap();
-        let install = main.bootstrap(path, OLD, MAIN, ReplicaId(2), |revision| revision + 1);
-        open_wal(path).append(&[(MAIN, install.unwrap())]).unwrap();
-        let damage = crate::inspect::inspect(path, None).unwrap().damage;
-        assert_eq!(damage.len(), reports, "{damage:?}");
+        survivor_with_divergence(path, ReplicaId(wrong));
         let found = Survivor::read(path).unwrap();
         assert_eq!(found.losses().len(), reports);
         found.create_cluster(ClusterId(7)).unwrap();
         assert!(Survivor::read(path).unwrap().losses().is_empty());
+    }
+}
+
+#[test]
+fn advice_depends_on_the_other_members() {
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path();
+    assert!(advice(path).contains("without --bootstrap"));
+    survivor(path, 1);
+    assert!(advice(path).contains("without --bootstrap"));
+    for (learners, expected) in [
+        (vec![], "no other voter has a copy"),
+        (vec![ReplicaId(7)], "learner such as node 7"),
+    ] {
+        let members = Members {
+            learners,
+            ..Members::of_voters([ReplicaId(2)])
+        };
+        let id = LogId::new(3, 2);
+        write_json(path, "members.json", &Membership { id, members }).unwrap();
+        assert!(advice(path).contains(expected), "{}", advice(path));
     }
 }
 

@@ -13,8 +13,8 @@
 use super::decoder::Decoder;
 use super::load::{load, verify};
 use super::writer::{append, encode_header};
-use crate::Progress;
 use crate::limits::{SNAPSHOT_DECODER_IDLE, SNAPSHOT_WRITE_BYTES};
+use crate::progress::Progress;
 use crate::wal::{Files, LogFile, Stamp};
 use parking_lot::Mutex;
 use raftwerk_core::{ClusterId, LogId, SnapshotMeta};

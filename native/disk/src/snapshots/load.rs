@@ -2,8 +2,8 @@
 //! memory. A second thread reads and hashes the blocks while the caller builds the store.
 
 use super::directory::SnapshotError;
-use crate::Progress;
 use crate::limits::{SNAPSHOT_READ_BYTES, SNAPSHOT_READS_WAITING};
+use crate::progress::Progress;
 use crate::wal::LogFile;
 use raftwerk_core::{ClusterId, SnapshotMeta};
 use raftwerk_kv::{DecodeError, Store};

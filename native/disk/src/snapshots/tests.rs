@@ -364,10 +364,10 @@ struct Harness {
 }
 
 fn harness() -> Harness {
-    harness_with(crate::Progress::default())
+    harness_with(crate::progress::Progress::default())
 }
 
-fn harness_with(progress: crate::Progress) -> Harness {
+fn harness_with(progress: crate::progress::Progress) -> Harness {
     let files = MemFiles::default();
     let (report_sender, reports) = channel();
     let (ack_sender, acks) = channel();

@@ -15,11 +15,11 @@
 //! from it to the end of the segment.
 
 use super::encoder::ALL_RECORDS;
+use super::older_versions;
 use super::salvage::{Coverage, Salvage};
 use super::scan::{Corruption, Scan, first_record, is_known_synced, is_same_wal, read_start};
 use super::segment::Segment;
 use super::{Groups, State, end_after};
-use crate::older_versions;
 use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::{
     self, Change, FORMAT, GroupState, HEADER_BYTES, Header, Record, RecordKind,

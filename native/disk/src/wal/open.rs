@@ -1,6 +1,7 @@
 //! Recovers the WAL at startup: repairs corruption, truncates a torn write, and syncs what remains.
 
 use super::encoder::Encoder;
+use super::older_versions;
 use super::read::{RecoveredWal, TornTail, read};
 use super::scan::LogEnd;
 use super::segment::{Segment, create_file, save_corrupt_copy};
@@ -9,7 +10,6 @@ use super::{
     Coverage, Files, LogFile, Sizes, State, Wal, WalError, io_error, rewrite, sync_dir, sync_error,
     watermark,
 };
-use crate::older_versions;
 use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::FileIdentity;
 use std::collections::BTreeMap;

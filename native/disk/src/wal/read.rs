@@ -4,10 +4,10 @@
 //! that is the watermark, a later record's header, or a later segment, which is only started once
 //! the previous one is durable.
 
+use super::older_versions::suspect_file::SuspectFile;
 use super::scan::{Corruption, LogEnd, Scan, ScanError, first_record};
 use super::segment::{Segment, read_segments};
 use super::{Coverage, Files, Groups, MAIN, WalError, corruption, names, watermark};
-use crate::older_versions::suspect_file::SuspectFile;
 use raftwerk_core::ClusterId;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::record::{self, FORMAT, FileIdentity, FileStart};

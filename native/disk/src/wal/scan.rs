@@ -1,9 +1,9 @@
 //! Replays records in order, up to the end of the WAL or the first corruption.
 
 use super::content::Content;
+use super::older_versions;
 use super::segment::{Segment, segment_name};
 use super::{MAIN, WalError};
-use crate::older_versions;
 use raftwerk_wire::newer::NewerVersionError;
 use raftwerk_wire::record::{
     self, FORMAT, FileIdentity, FileStart, HEADER_BYTES, Header, Record, RecordKind,

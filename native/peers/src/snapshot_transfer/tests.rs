@@ -8,7 +8,7 @@ use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{ClusterId, Config, LogId, Term};
-use raftwerk_disk::identity::DataDir;
+use raftwerk_disk::data_dir::DataDir;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_wire::frame::{Incoming, PeerHello, decode};
 use raftwerk_wire::ids::{NodeId, ReplicaId};

@@ -5,9 +5,8 @@
 
 use super::record;
 use raftwerk_channels::error::NodeError;
-use raftwerk_disk::identity::{
-    DataDir, Identity, LOCATIONS_FILE, check_layout, generate_id, read_json,
-};
+use raftwerk_disk::data_dir::DataDir;
+use raftwerk_disk::identity::{Identity, LOCATIONS_FILE, check_layout, generate_id, read_json};
 use raftwerk_disk::volume::move_entry;
 use raftwerk_node::admission::joining::JoinState;
 use raftwerk_node::admission::{FormerMember, Locations};

@@ -2,7 +2,7 @@
 
 use super::NodeOptions;
 use raftwerk_channels::error::NodeError;
-use raftwerk_disk::identity::location::{self, Owner};
+use raftwerk_disk::location::{self, Owner};
 use std::path::PathBuf;
 
 impl NodeOptions {

@@ -4,7 +4,7 @@ use super::{Samples, command, entries, entry, joint, json, snapshot, store, url}
 use crate::log::{IDENTITY, MemoryDir, SIZES};
 use raftwerk_core::*;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
-use raftwerk_disk::older_versions::suspect_file::SuspectRecord;
+use raftwerk_disk::wal::older_versions::suspect_file::SuspectRecord;
 use raftwerk_disk::wal::{MAIN, Wal};
 use raftwerk_node::admission::UsedIds;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};

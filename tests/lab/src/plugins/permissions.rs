@@ -14,10 +14,9 @@ use super::users::{AccessHistory, is_allowed_by, is_granted};
 use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, CommandResult, Keys, Operation, Put, Store, Transaction};
-use raftwerk_node::access::{
-    Caller, Change, KnownSettings, LeaseGuard, Secret, ServedRead, enabling_revision,
-};
+use raftwerk_node::access::{Caller, Change, Secret};
 use raftwerk_node::forward::{Executor, RetryWindow};
+use raftwerk_node::freshness::{KnownSettings, LeaseGuard, ServedRead, enabling_revision};
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::{ReadSubject, ReplicaRequest};

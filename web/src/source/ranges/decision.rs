@@ -2,7 +2,7 @@
 //! the logs and the CLI use too.
 
 use crate::base::text::t;
-use raftwerk_wire::ranges::{Clause, Reason};
+use raftwerk_wire::reason::{Clause, Reason};
 
 #[derive(Clone)]
 pub struct Decision {

@@ -223,7 +223,7 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
         };
         let read = ReplicaRequest::Read {
             path: None,
-            subject: crate::ReadSubject::Store,
+            subject: crate::request::ReadSubject::Store,
         };
         cluster.call(
             0,
@@ -234,7 +234,7 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
         );
         cluster.run_until(|cluster| !cluster.results.is_empty());
         assert_eq!(cluster.results[0].is_ok(), succeeds);
-        let starting = Reply::Read(Err(crate::ReadError::Starting));
+        let starting = Reply::Read(Err(crate::request::ReadError::Starting));
         assert!(
             succeeds
                 || matches!(cluster.next_result(), Err(AttemptError::Replied(reply)) if reply == starting)

@@ -1,8 +1,9 @@
 //! Requests whose caller must be allowed to write the keys of a lease.
 
 use super::*;
-use crate::access::{self, Change, LeaseGuard, LeaseTicket, Permission, TicketStep};
-use crate::{ReadError, ReadSubject};
+use crate::access::{self, Change, Permission};
+use crate::freshness::{LeaseGuard, LeaseTicket, TicketStep};
+use crate::request::{ReadError, ReadSubject};
 use raftwerk_core::ReadPath;
 use raftwerk_core::trace::Role;
 use raftwerk_kv::{Keys, LeaseStep, MigrationStep, Operation, Put, Transaction};

@@ -129,7 +129,7 @@ fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
             // afterwards.
             let end = cluster.now + Span::millis(1_990);
             if changes_leader {
-                let transfer = ReplicaRequest::Admin(crate::AdminRequest::Transfer(None));
+                let transfer = ReplicaRequest::Admin(crate::request::AdminRequest::Transfer(None));
                 cluster.call(
                     cluster.leader_of(GroupId(1)).unwrap(),
                     Call::direct(GroupId(1), transfer),

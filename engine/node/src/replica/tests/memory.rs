@@ -10,7 +10,7 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
     let time = Some(Span::millis(100));
     let bytes = u64::MAX;
     let mut harness = Harness::leading(ReplicaOptions {
-        retention: Some(crate::Retention {
+        retention: Some(crate::retention::Retention {
             time,
             spared_bytes: 0,
             bytes,
@@ -111,7 +111,7 @@ fn writes_per_snapshot(configure: impl Fn(&mut Config)) -> u64 {
     let durable = Durable::bootstrap(&Members::of_voters([ReplicaId(1)]));
     let raft = Raft::boot(config, durable, Time(0)).unwrap();
     let options = ReplicaOptions {
-        retention: Some(crate::Retention::default()),
+        retention: Some(crate::retention::Retention::default()),
         ..ReplicaOptions::default()
     };
     let mut harness = Harness::new(options);
@@ -277,7 +277,7 @@ fn expired_history_stays_unless_the_node_needs_its_space() {
         (u64::MAX, 1, 100_000, true, false),
     ] {
         let mut harness = Harness::leading(ReplicaOptions {
-            retention: Some(crate::Retention {
+            retention: Some(crate::retention::Retention {
                 time: Some(Span::millis(100)),
                 ..Default::default()
             }),

@@ -8,7 +8,8 @@ use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, LeaseStep, Store};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::{Caller, Permissions, leases_of};
+use raftwerk_node::access::{Caller, Permissions};
+use raftwerk_node::freshness::leases_of;
 use raftwerk_wire::access::{AccessError, PermissionType};
 use std::sync::LazyLock;
 

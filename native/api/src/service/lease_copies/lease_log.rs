@@ -8,7 +8,8 @@ use raftwerk_channels::call::TrafficClass;
 use raftwerk_kv::{Command, CommandResult, LeaseStep, SharedLease};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
-use raftwerk_node::access::{Caller, LeaseTicket};
+use raftwerk_node::access::Caller;
+use raftwerk_node::freshness::LeaseTicket;
 
 impl GroupRouter {
     /// Records a renewal or revocation in the lease log, the table in `main` that decides whether a

@@ -10,7 +10,8 @@ use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Lease, LeaseStep};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::{Caller, LeaseTicket, TicketStep, leases_of};
+use raftwerk_node::access::Caller;
+use raftwerk_node::freshness::{LeaseTicket, TicketStep, leases_of};
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
 impl GroupRouter {

@@ -1,9 +1,9 @@
 //! Crash safety of the nested log conversion.
 
 use super::*;
-use crate::older_versions::records;
 use crate::wal::LogFile;
 use crate::wal::faulty::{Crash, MemFiles};
+use crate::wal::older_versions::records;
 use raftwerk_core::{ClusterId, Entry, Term, Write, WriteSeq};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::record::{HEADER_BYTES, Header, RecordKind};

@@ -1,7 +1,7 @@
 //! Writing a snapshot in one pass, and decoding it while it arrives.
 
 use super::*;
-use crate::Progress;
+use crate::progress::Progress;
 use crate::snapshots::decoder::Decoder;
 use crate::snapshots::writer::encode_header;
 use raftwerk_wire::snapshot::SnapshotHeader;

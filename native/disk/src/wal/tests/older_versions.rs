@@ -1,14 +1,14 @@
 //! Logs in older formats are read and repaired like any other.
 
 use super::*;
-use crate::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use crate::wal::inspect::{Ending, inspect_log};
+use crate::wal::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use crate::wal::segment_name;
 use raftwerk_core::Suspicion;
 use raftwerk_wire::record::{self, Header, RecordKind};
 
 fn written(writes: &[Write]) -> MemFiles {
-    crate::older_versions::records::fixture(OWNER, writes)
+    crate::wal::older_versions::records::fixture(OWNER, writes)
 }
 
 /// The formats of the segments, oldest first and without consecutive repeats.

@@ -5,7 +5,7 @@
 //! add before the first start. A directory with an identity is always accepted, wherever an older
 //! version created it.
 
-use super::{
+use crate::identity::{
     DATA_LOSS_FILE, Identity, JOINING_FILE, LOCATIONS_FILE, PORT_FILE, RANGES, RIVALS_FILE,
     read_json,
 };

@@ -23,8 +23,13 @@
 //! `tickets` extends this to a lease with keys in several groups. The simulator's `permissions` profile
 //! checks all of these rules.
 
-use super::tickets::Reservations;
-use super::{Caller, LeaseTicket};
+mod reads;
+mod tickets;
+
+pub use reads::{KnownSettings, ServedRead, enabling_revision, permissions_changed};
+pub use tickets::{LeaseTicket, TicketStep};
+
+use crate::access::Caller;
 use crate::settings::Settings;
 use raftwerk_core::{EntryBody, Index, Raft, Term, Time};
 use raftwerk_kv::{
@@ -33,6 +38,7 @@ use raftwerk_kv::{
 use raftwerk_wire::access::{AccessError, PermissionType};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use tickets::Reservations;
 
 /// The leases that a command may revoke or attach keys to, in ascending order.
 #[must_use]
@@ -50,7 +56,7 @@ pub fn leases_of(command: &Command) -> Vec<i64> {
 }
 
 /// The lease and key of each put that names a lease, in both branches.
-pub(super) fn leased_puts(transaction: &Transaction) -> Vec<(i64, &Payload)> {
+fn leased_puts(transaction: &Transaction) -> Vec<(i64, &Payload)> {
     let mut puts = Vec::new();
     for operation in transaction.success.iter().chain(&transaction.failure) {
         match operation {

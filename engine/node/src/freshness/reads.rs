@@ -7,7 +7,7 @@
 //! A node that lags in `main` may not know that authentication is enabled. It learns that from a notice in
 //! the range's own log ([`Settings::authentication_notice`]), which every linearizable read includes.
 
-use super::Caller;
+use crate::access::Caller;
 use crate::settings::Settings;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Request};

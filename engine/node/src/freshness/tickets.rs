@@ -26,8 +26,8 @@
 //!
 //! Reservations live in the leader's memory. Losing one only causes a retry.
 
-use super::freshness::leased_puts;
-use super::{Access, Caller, Permissions};
+use super::leased_puts;
+use crate::access::{Access, Caller, Permissions};
 use crate::eviction::evict_oldest;
 use raftwerk_core::{Span, Time};
 use raftwerk_kv::{Command, Payload, Store};
