@@ -12,7 +12,7 @@ use crate::keepalive::{max_setup_timeout, peer_timeout, silence_timeout};
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS, PROBE_HOLD};
 use crate::link_history::MEMBERS_CHANGED;
 use crate::transit::TransitReporter;
-use crate::{Peers, introduction, level};
+use crate::{Peers, introduction};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
 use parking_lot::Mutex;
@@ -129,9 +129,7 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
         closed,
     };
     let accepted = validate_sender(peers, &peer_hello, theirs.as_ref()).await;
-    let accepted = accepted
-        .and_then(|()| peers.levels.on_handshake(node, headers))
-        .and_then(|()| level::check_request(node, headers));
+    let accepted = accepted.and_then(|()| peers.levels.on_handshake(node, headers));
     if let Err(reason) = accepted {
         // Each former peer retries forever, which would bury the advice for a node that lost its data.
         if !peers.records.has_lost_data() || peer_hello.cluster == peers.hello.cluster {

@@ -22,7 +22,7 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_util::io::InspectReader;
 
 /// The introduction, as JSON.
-pub(crate) const HEADER: &str = "raftwerk-introduction";
+const HEADER: &str = "raftwerk-introduction";
 
 /// [`Introduction::leads`], for the peer that closes a connection with a rejection.
 pub(crate) const LEADER_HEADER: &str = "raftwerk-leads";

@@ -1,20 +1,14 @@
 //! Exchanges versions and feature levels with peers, in the headers of the request that opens a
 //! connection and of its response. Nothing is negotiated: a peer is either accepted or too old.
 //!
-//! | Release        | Recognized by        | Result                     |
-//! |----------------|----------------------|----------------------------|
-//! | up to 0.4.0    | A level below 8      | Rejected                   |
-//! | 0.5.0, 0.6.0   | No introduction      | Rejected when it dials     |
-//! | 0.7.0 to 0.9.0 | Looks like 0.10.0    | Accepted, but unsupported  |
-//! | 0.10.0         | No version           | Accepted                   |
+//! Releases up to 0.10.0 send no version, and are too old.
 //!
-//! Each peer's last level is kept in `levels.json`. That shows which peers have ever connected, and
-//! 0.10.0 relies on the file after a rollback.
+//! Each peer's last level is kept in `levels.json`, which also shows which peers have ever connected.
 
+use crate::Links;
 use crate::link::Link;
 use crate::records::PeerRecords;
 use crate::tasks::Tasks;
-use crate::{Links, introduction};
 use axum::http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use raftwerk_channels::settings::LocalSettings;
@@ -32,10 +26,7 @@ const _: () = assert!(REQUEST_VERSION <= LEVEL);
 /// The feature level of the first release, which announced none.
 pub(crate) const FIRST_LEVEL: u8 = 2;
 
-/// The lowest level that is accepted from a peer. Stored data of every level remains readable.
-const MIN_PEER_LEVEL: u8 = 8;
-
-/// The header that contains the sender's release, from 0.11.0 on.
+/// The header that contains the sender's release.
 const VERSION_HEADER: &str = "raftwerk-version";
 
 /// The header that contains the level. Probes recognize a node by it.
@@ -53,14 +44,6 @@ fn announced_level(headers: &HeaderMap) -> u8 {
     announced
         .and_then(|text| text.parse().ok())
         .unwrap_or(FIRST_LEVEL)
-}
-
-/// Rejects a dialer of a release that sent no introduction.
-pub(crate) fn check_request(id: NodeId, headers: &HeaderMap) -> Result<(), HandshakeError> {
-    if headers.contains_key(VERSION_HEADER) || headers.contains_key(introduction::HEADER) {
-        return Ok(());
-    }
-    Err(HandshakeError::TooOld(id))
 }
 
 /// The last known feature levels of all linked peers.
@@ -139,7 +122,7 @@ impl PeerLevels {
             self.tasks
                 .save_in_background(|records| records.save_levels(current_levels));
         }
-        if level < MIN_PEER_LEVEL {
+        if !headers.contains_key(VERSION_HEADER) {
             return Err(HandshakeError::TooOld(id));
         }
         Ok(())
@@ -209,24 +192,19 @@ mod tests {
     use raftwerk_kv::{Command, Detail};
 
     #[tokio::test]
-    async fn only_a_peer_that_is_known_to_be_too_old_is_rejected() {
+    async fn only_a_peer_without_a_version_is_rejected() {
         let harness = harness();
         let levels = &harness.peers.levels;
         let peer = NodeId(2);
-        let accept = |headers: &HeaderMap| {
-            let accepted = levels.on_handshake(peer, headers);
-            accepted.and_then(|()| check_request(peer, headers))
-        };
+        let accept = |headers: &HeaderMap| levels.on_handshake(peer, headers);
         let too_old = Err(HandshakeError::TooOld(peer));
         assert_eq!(levels.of(peer), None);
         let mut headers = HeaderMap::new();
         assert_eq!(accept(&headers), too_old, "the first release");
-        headers.insert(LEVEL_HEADER, 7.into());
-        assert_eq!(levels.on_handshake(peer, &headers), too_old, "0.4.0");
         headers.insert(LEVEL_HEADER, 8.into());
-        assert_eq!(accept(&headers), too_old, "0.6.0");
-        headers.insert(introduction::HEADER, HeaderValue::from_static("{}"));
-        assert_eq!(accept(&headers), Ok(()), "0.10.0");
+        assert_eq!(accept(&headers), too_old, "0.10.0");
+        headers.insert(VERSION_HEADER, HeaderValue::from_static("0.11.0"));
+        assert_eq!(accept(&headers), Ok(()));
 
         let mut ours = HeaderMap::new();
         levels.add_to(&mut ours);

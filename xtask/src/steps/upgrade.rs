@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Stdio;
 
-/// The commit of version 0.10.0.
-pub const LAST_RELEASE: &str = "d000f218405f52559e46cc05d29ad3d86793c92f";
+/// The commit of version 0.11.0.
+pub const LAST_RELEASE: &str = "6c198e019f25eab0d9f4079405f9111899ab11c4";
 
 /// Upgrades a cluster from the last release, under load.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
