@@ -4,12 +4,12 @@
 //! compaction proposes the same command, and must not empty the console. So an explicit one is
 //! followed by a [`MARKER`] entry, which reaches every replica and survives restarts. Reports are
 //! stored unchanged, and redacted as they are sent. By then the command may have left the log, or be
-//! on another node, so each entry's view carries its own [`RedactedSummary`].
+//! on another node, so each entry's view carries its own [summary](EntryView::redacted).
 
 use raftwerk_core::{EntryBody, LogId, Raft};
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
-use raftwerk_wire::view::{CommandView, EntryView, HIDDEN, RedactedSummary};
+use raftwerk_wire::view::{EntryView, HIDDEN};
 use std::borrow::Cow;
 
 /// Every release applies this command without effect, and automatic compaction never proposes it.
@@ -139,21 +139,9 @@ pub fn redact_event(event: &mut SupervisorEvent, marker: u64) {
 
 /// Keeps `entry.redacted`, because the receiver of a report may redact it again.
 fn redact_entry(entry: &mut EntryView) {
-    if let Some(RedactedSummary { text, command }) = entry.redacted.as_deref() {
-        entry.text.clone_from(text);
-        entry.command.clone_from(command);
-        return;
-    }
-    // Releases up to 0.9.0 send no redacted summary, so hide any text that could quote a value.
-    let has_no_value = match entry.command {
-        Some(CommandView::Session | CommandView::Configuration(_)) => true,
-        Some(CommandView::Write(_)) => false,
-        None => ["noop", "members"].contains(&entry.kind.as_str()),
-    };
-    if !has_no_value {
-        entry.text = HIDDEN.to_string();
-        entry.command = None;
-    }
+    let summary = entry.redacted.as_deref();
+    entry.text = summary.map_or(HIDDEN, |summary| &summary.text).to_string();
+    entry.command = summary.and_then(|summary| summary.command.clone());
 }
 
 #[cfg(test)]

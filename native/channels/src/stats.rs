@@ -55,8 +55,7 @@ pub struct Times {
     pub micros: u64,
     /// The longest.
     pub longest: u64,
-    /// Their distribution. Releases up to 0.4.0 omit it.
-    #[serde(default)]
+    /// Their distribution.
     pub buckets: Buckets,
 }
 

@@ -54,9 +54,6 @@ use std::io::{self, Read, Seek};
 /// The current format version.
 pub const FORMAT: u16 = 2;
 
-/// The `Accept` header with which a node of 0.10.0 writes [`FORMAT`] instead of format 1.
-pub const MEDIA_TYPE: &str = "application/vnd.raftwerk.backup.v2";
-
 /// First bytes of every backup.
 const MAGIC: [u8; 8] = *b"RWBACKUP";
 

@@ -10,8 +10,6 @@
 //! ```text
 //! 0xFF | page u8 | up to 120 bytes, with one bit for each group from `page * 960` on
 //! ```
-//!
-//! Versions up to 0.8.0 echo these pings, and otherwise ignore them.
 
 use crate::groups::Groups;
 use raftwerk_channels::inbox::PriorityEvent;

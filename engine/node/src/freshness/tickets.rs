@@ -56,8 +56,7 @@ pub struct LeaseTicket {
     /// The sender of the request.
     pub user: Caller,
     /// The keys that the request may attach. `None` stands for any key that its user may write: the
-    /// list is too large, or the ticket comes from a node before 0.6.0.
-    #[serde(default)]
+    /// list is too large.
     pub keys: Option<Vec<Payload>>,
     /// What the guarded request does.
     pub step: TicketStep,

@@ -20,7 +20,7 @@ use raftwerk_net::rejections::Limit;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Requests the thin stream (see [`raftwerk_channels::observe`]). Releases up to 0.10.0 ignore it.
+/// Requests the thin stream (see [`raftwerk_channels::observe`]).
 pub const THIN: &str = "thin";
 /// Requests the full stream, which is the default.
 pub const FULL: &str = "full";

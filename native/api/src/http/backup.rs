@@ -16,7 +16,6 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, header};
 use raftwerk_core::ReadPath;
-use raftwerk_disk::backup::MEDIA_TYPE;
 use raftwerk_kv::{Keys, Payload};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_OMITTED;
@@ -26,11 +25,7 @@ use std::sync::Arc;
 
 /// `GET /v1/backup?read=&prefix=&uncommitted=`.
 pub async fn backup(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
-    let mut call = HttpCall::read(request, JSON_BODY_BYTES).await?;
-    // The request may be proxied to a node of 0.10.0, which omits leases and users without this.
-    let format = HeaderValue::from_static(MEDIA_TYPE);
-    call.headers.insert(header::ACCEPT, format);
-    serve(&groups, &call).await
+    serve(&groups, &HttpCall::read(request, JSON_BODY_BYTES).await?).await
 }
 
 /// Serves a request whose body has been read.

@@ -1,9 +1,9 @@
 //! Tests that keys stay, and that no earlier value does.
 
 use super::*;
-use raftwerk_core::{Entry, Members};
+use raftwerk_core::Entry;
 use raftwerk_kv::{Expect, Keys, Operation, Put, Transaction};
-use raftwerk_wire::view::{MessageView, NodeView};
+use raftwerk_wire::view::{CommandView, MessageView, NodeView, RedactedSummary};
 
 const INDEX: u64 = 5;
 
@@ -109,24 +109,11 @@ fn keys_stay_and_earlier_values_do_not() {
 }
 
 #[test]
-fn older_peers_earlier_commands_are_hidden_entirely() {
-    let unknown = EntryView {
-        index: INDEX,
-        kind: "command".into(),
-        text: "append s3 to k".into(),
-        ..EntryView::default()
-    };
-    let put = EntryView::from(&entry(encoded(Command::put("k", "s3"))));
-    for view in [unknown, put] {
-        assert_eq!(relayed(view.clone(), [0, INDEX]), view);
-        let shown = relayed(view, [0, INDEX + 1]);
-        assert_eq!((&*shown.text, shown.command), (HIDDEN, None));
-    }
-    let members = EntryBody::Membership(Members::default().into());
-    for body in [EntryBody::Noop, members, encoded(Command::OpenSession)] {
-        let view = EntryView::from(&entry(body));
-        assert_eq!(relayed(view.clone(), [0, INDEX + 1]), view);
-    }
+fn earlier_entry_without_a_summary_is_hidden_entirely() {
+    let view = EntryView::from(&entry(encoded(Command::put("k", "s3"))));
+    assert_eq!(relayed(view.clone(), [0, INDEX]), view);
+    let shown = relayed(view, [0, INDEX + 1]);
+    assert_eq!((&*shown.text, shown.command), (HIDDEN, None));
 }
 
 #[test]

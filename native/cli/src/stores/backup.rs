@@ -7,8 +7,7 @@ use crate::client::ClientFlags;
 use crate::client::backup_file::omission_warning;
 use crate::client::endpoints::{Endpoints, invalid_response};
 use clap::Args;
-use hyper::http::{HeaderValue, header};
-use raftwerk_disk::backup::{BackupHeader, MEDIA_TYPE, PartialBackup, SaveError};
+use raftwerk_disk::backup::{BackupHeader, PartialBackup, SaveError};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::client::HEADER_OMITTED;
 use raftwerk_wire::encoding::percent_encode;
@@ -51,7 +50,6 @@ pub struct BackupFlags {
 
 /// Streams a backup to a file or to standard output, and summarizes what it contains.
 pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
-    let endpoints = accepting_newest_format(endpoints);
     let path = format!(
         "/v1/backup?read={}&uncommitted={}&prefix={}",
         flags.read,
@@ -79,7 +77,7 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
             note: Some(format!("{written_bytes} bytes{warning}")),
         });
     }
-    let (header, bytes) = save(&endpoints, &path, &flags.file, flags.force).await?;
+    let (header, bytes) = save(endpoints, &path, &flags.file, flags.force).await?;
     let file_name = flags.file.display();
     let keys = header.total_keys();
     let revision = header.revision;
@@ -107,15 +105,6 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
         note: warning(omitted),
         ..output
     })
-}
-
-/// Returns endpoints that request the newest backup format. A node of 0.10.0 otherwise omits leases
-/// and users.
-pub fn accepting_newest_format(endpoints: &Endpoints) -> Endpoints {
-    let mut endpoints = endpoints.clone();
-    let format = HeaderValue::from_static(MEDIA_TYPE);
-    endpoints.request_headers.insert(header::ACCEPT, format);
-    endpoints
 }
 
 /// Downloads the backup at the API `path` to a file. Returns its header and its size.

@@ -124,8 +124,6 @@ pub(super) fn token(
     purpose: Purpose,
 ) -> String {
     let fields = format!("{}.{since}.{expiry}", BASE64.encode(name));
-    // Older nodes ignore extra fields, so they accept a proxy token as a login token. They must not
-    // accept a lease token that way, so it has a different prefix.
     let claim = match purpose {
         Purpose::Login => format!("token.{fields}"),
         Purpose::Proxy => format!("token.{fields}.proxy"),

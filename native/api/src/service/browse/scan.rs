@@ -43,8 +43,7 @@ pub struct Listing {
     /// Values are searched, too.
     pub values: bool,
     pub limit: usize,
-    /// Reports a [`PrefixSize`] instead of entries. It is no [`Show`], which 0.10.0 could not decode.
-    #[serde(default)]
+    /// Reports a [`PrefixSize`] instead of entries. It is no [`Show`], which 0.11.0 could not decode.
     pub measures: bool,
 }
 

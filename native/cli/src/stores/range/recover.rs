@@ -9,7 +9,7 @@ use crate::base::output::{Failure, Output, print_stderr, warn};
 use crate::client::ClientFlags;
 use crate::client::backup_file::{BackupFile, Kind};
 use crate::client::endpoints::{Endpoints, RETRY_DELAY, parse_json};
-use crate::stores::backup::{accepting_newest_format, create_partial_file, save};
+use crate::stores::backup::{create_partial_file, save};
 use crate::stores::recover::{LOST_LOCKS, confirm};
 use crate::stores::restore::full::{NextRevision, Restore};
 use crate::stores::restore::leases::shared_in;
@@ -444,13 +444,7 @@ async fn save_replica(
 ) -> Saved<PathBuf> {
     let path = format!("/v1/backup?read=stale&uncommitted=true{query}");
     let overwrite = false;
-    let saved = save(
-        &accepting_newest_format(node_endpoints),
-        &path,
-        &file,
-        overwrite,
-    )
-    .await;
+    let saved = save(node_endpoints, &path, &file, overwrite).await;
     let (header, _) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
     if header.node != node {
         // Remove the file, because its name has the wrong node ID.

@@ -3,7 +3,6 @@
 use crate::base::output::{Failure, print_stderr};
 use crate::client::endpoints::Endpoints;
 use crate::client::ranges::with_range;
-use crate::stores::backup::accepting_newest_format;
 use raftwerk_disk::backup::Reader;
 use raftwerk_kv::Lease;
 
@@ -26,7 +25,7 @@ pub async fn shared_in(endpoints: &Endpoints, name: &str) -> Vec<Lease> {
 /// Streams a backup of the group only as far as its leases, which precede the keys. Parsing is
 /// retried each time the buffer doubles, to keep the total work linear.
 async fn leases_in(endpoints: &Endpoints, name: &str) -> Result<Vec<Lease>, Failure> {
-    let endpoints = accepting_newest_format(&with_range(endpoints, name)?);
+    let endpoints = with_range(endpoints, name)?;
     let mut response = endpoints.open("/v1/backup?read=stale").await?;
     let mut buffer = Vec::new();
     let mut parsed_len = 0;

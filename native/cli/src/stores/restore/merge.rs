@@ -13,7 +13,6 @@ use crate::base::progress::Progress;
 use crate::client::backup_file::BackupFile;
 use crate::client::endpoints::{Endpoints, parse_json};
 use crate::client::ranges::{fetch_ranges, with_range};
-use crate::stores::backup::accepting_newest_format;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -189,7 +188,6 @@ async fn compare_all(
     file: &BackupFile,
     key_prefix: &Arc<[u8]>,
 ) -> Result<Plan, Failure> {
-    let endpoints = &accepting_newest_format(endpoints);
     let path = format!("/v1/backup?prefix={}", percent_encode(key_prefix));
     if endpoints.range().is_some() {
         let current = endpoints.open(&path).await?;
