@@ -9,7 +9,7 @@ use crate::comparison::Divergence;
 use crate::used_ids::UsedIds;
 use raftwerk_kv::{Command, Request, Store, keys_of};
 use raftwerk_wire::ids::{GroupId, NodeId};
-use raftwerk_wire::ranges::{RangeMap, range_keys};
+use raftwerk_wire::ranges::{MAIN_GROUP, RangeMap, range_keys};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,8 +45,7 @@ pub struct Settings {
     /// reserve the URL.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub member_urls: BTreeMap<NodeId, String>,
-    /// For each group, the replicas whose stores differ. When they agree again, the entry stays but
-    /// is empty, because 0.10.0 ignores its removal.
+    /// For each group, the replicas whose stores differ. Releases up to 0.11.0 also stored empty entries.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub diverged: BTreeMap<GroupId, Divergence>,
 }
@@ -161,6 +160,15 @@ impl Settings {
         NodeId(self.last_id)
     }
 
+    /// Stores a group's divergence, and drops the entries that list no replica or whose range is gone.
+    pub fn record_divergence(&mut self, group: GroupId, divergence: Divergence) {
+        self.diverged.insert(group, divergence);
+        self.diverged.retain(|group, divergence| {
+            let exists = *group == MAIN_GROUP || self.ranges.group(*group).is_some();
+            exists && *divergence != Divergence::default()
+        });
+    }
+
     /// Whether `main`'s store may apply an entry. The entry must neither touch a range's keys nor
     /// add a range over existing keys, because both would hide an acknowledged write.
     #[must_use]
@@ -228,6 +236,19 @@ pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_wire::ids::ReplicaId;
+
+    #[test]
+    fn divergence_is_kept_only_while_an_existing_group_has_one() {
+        let mut settings = Settings::default();
+        let mut divergence = Divergence::default();
+        divergence.undecided.insert(ReplicaId(2));
+        settings.record_divergence(MAIN_GROUP, divergence.clone());
+        settings.record_divergence(GroupId(7), divergence.clone());
+        assert_eq!(settings.diverged, [(MAIN_GROUP, divergence)].into());
+        settings.record_divergence(MAIN_GROUP, Divergence::default());
+        assert_eq!(settings.diverged, BTreeMap::new());
+    }
 
     /// The three actions are for a member that is connected, disconnected, and removed. A member
     /// without a name has not started yet.

@@ -16,7 +16,6 @@ use futures_util::future::join_all;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::comparison::GroupMember;
-use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
@@ -179,10 +178,7 @@ impl Round<'_> {
             divergence
         };
         let record = |settings: &mut Settings| {
-            let divergence = updated(settings);
-            settings.diverged.insert(number, divergence);
-            let exists = |group: GroupId| group == MAIN || settings.ranges.group(group).is_some();
-            settings.diverged.retain(|group, _| exists(*group));
+            settings.record_divergence(number, updated(settings));
             Ok(())
         };
         let settings = node.settings();
