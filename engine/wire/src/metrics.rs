@@ -118,7 +118,8 @@ pub struct NodeMetrics {
     pub url: String,
     /// Raftwerk version, or empty if the node did not respond.
     pub version: String,
-    /// Always false.
+    /// Always false. Nodes of 0.11.0 require it.
+    #[serde(default)]
     pub older: bool,
     /// Size of the data directory.
     pub disk_used: u64,

@@ -36,7 +36,8 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
 
-/// Nodes send this error kind to each other in place of [`ErrorKind::StaleSettings`].
+/// Nodes send this error kind to each other in place of [`ErrorKind::StaleSettings`], because 0.11.0
+/// requires it. Later releases accept both.
 pub(crate) const STALE_SETTINGS_ON_WIRE: ErrorKind = ErrorKind::PreconditionFailed;
 
 /// A request that waits for a new connection to a distant peer may time out, although the connection

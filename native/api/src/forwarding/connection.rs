@@ -75,8 +75,12 @@ impl PendingForward {
             .map(serde_json::from_str::<Problem>)
         {
             None => self.finish(Ok(Box::new(reply))),
-            // Between nodes, "stale settings" travels under another error kind. Convert it back.
-            Some(Ok(problem)) if problem.error_kind() == STALE_SETTINGS_ON_WIRE => {
+            Some(Ok(problem))
+                if matches!(
+                    problem.error_kind(),
+                    ErrorKind::StaleSettings | STALE_SETTINGS_ON_WIRE
+                ) =>
+            {
                 self.fail(AttemptOutcome::Rejected, &stale_settings());
             }
             Some(Ok(problem)) => self.finish(Err(Box::new((
@@ -239,6 +243,25 @@ async fn exchange(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stale_settings_are_a_rejection_under_either_error_kind() {
+        for kind in [ErrorKind::StaleSettings, STALE_SETTINGS_ON_WIRE] {
+            let (reply, mut result) = oneshot::channel();
+            let waiter = PendingForward {
+                kind: RequestKind::Write,
+                envelope: Weak::new(),
+                recipient: Recipient::Task(reply),
+            };
+            waiter.replied(ForwardedResponse {
+                problem: serde_json::to_string(ApiError::new(kind, "stale").problem()).ok(),
+                ..ForwardedResponse::default()
+            });
+            let (outcome, problem) = *result.try_recv().unwrap().unwrap_err();
+            assert_eq!(outcome, AttemptOutcome::Rejected);
+            assert_eq!(problem.error_kind(), ErrorKind::StaleSettings);
+        }
+    }
 
     #[tokio::test]
     async fn idle_connection_stays_open_while_a_task_waits() {
