@@ -4,12 +4,14 @@
 //! the WAL. For the first release (698b3da), that is a node with a snapshot, a session, deleted keys
 //! and binary data, and a second node that joined it. `stores`, `bootstrap` and `files` describe the others.
 //!
-//! For a new release, add its version to [`RELEASES`] and run:
+//! For a new release, add its version to [`RELEASES`] and `KILLED_RELEASES`, and run:
 //!
 //! ```sh
 //! RELEASE=VERSION RAFTWERK_RELEASED=BINARY \
 //!   cargo test -p raftwerk-native --test processes -- --ignored record_fixtures
 //! ```
+//!
+//! Also add a file of its `raftwerk record` to `files`, and a link to `engine/sim/tests/released_links.rs`.
 
 mod bootstrap;
 mod files;
@@ -23,9 +25,9 @@ use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
 /// The releases, oldest first. The first three all report version 0.1.0, so their commits name them.
-pub const RELEASES: [&str; 10] = [
+pub const RELEASES: [&str; 11] = [
     "698b3da", "e3c4c09", "d4c2f89d", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
-    "0.10.0",
+    "0.10.0", "0.11.0",
 ];
 
 /// The release whose fixtures are being recorded, and its binary.

@@ -41,6 +41,7 @@ fn released_recordings_are_read_whole() {
         ("e3c4c09", "recording.json.gz"),
         ("0.5.0", "replay.json.gz"),
         ("0.10.0", "recording.json.gz"),
+        ("0.11.0", "recording.json.gz"),
     ] {
         let file = File::open(fixture_dir(release).join(name)).unwrap();
         let text = read_to_string(GzDecoder::new(file)).unwrap();

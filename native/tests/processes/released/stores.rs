@@ -24,7 +24,7 @@ const FIXTURE_CLUSTER_ID: &str = "5eed";
 /// The directories of `killed` store their peers' addresses, so every run uses the same ports.
 const KILLED_FIRST_PORT: u16 = 30_011;
 /// The releases between these have a cluster among the `bootstrap` fixtures.
-const KILLED_RELEASES: [&str; 5] = ["e3c4c09", "d4c2f89d", "0.4.0", "0.5.0", "0.10.0"];
+const KILLED_RELEASES: [&str; 6] = ["e3c4c09", "d4c2f89d", "0.4.0", "0.5.0", "0.10.0", "0.11.0"];
 const FLAGS: [&str; 2] = ["--disk-reserve=0", "--snapshot-entries=40"];
 const ROOT: &str = "root:secret";
 const SHOP: &str = "shop:secret";
@@ -205,7 +205,7 @@ async fn released_data_directories_open() {
     }
 }
 
-/// The upgrade from a release before 0.10.0: all nodes stop, and start with this build.
+/// The upgrade from a release before the last: all nodes stop, and start with this build.
 #[tokio::test]
 async fn killed_released_cluster_recovers_with_any_majority() {
     for release in KILLED_RELEASES {
