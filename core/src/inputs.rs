@@ -48,6 +48,19 @@ impl Raft {
         self.retry_quorum_reads_if_due();
     }
 
+    /// Like [`expire`](Raft::expire), but starts no election: the node only forgets its leader. Use
+    /// it while the host knows that this node must not lead, for example because its disk was
+    /// restored from an old image.
+    pub fn expire_without_election(&mut self, now: Time) {
+        self.begin_input(now, Cause::Timer(Timer::Election));
+        let is_due = now >= self.election.due.min(self.failover.due());
+        if is_due && self.fenced.is_none() && !matches!(self.state, State::Leader(_)) {
+            self.reset_election_timer();
+            self.forget_leader();
+        }
+        self.expire(now);
+    }
+
     /// Appends a command to the leader's log. The result arrives in exactly one
     /// [`Output::Settled`](crate::Output::Settled). See [Proposals](crate#proposals).
     ///

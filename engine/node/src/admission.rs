@@ -118,10 +118,10 @@ pub use exclusion::{Exclusion, REMOVED};
 pub use handshake::{HandshakeError, OtherProcess, Rejection, check_handshake, check_process};
 pub use introduction::{Dialer, Introduction};
 pub use locations::{
-    FormerMember, Location, Locations, MAX_LOCATIONS, PROBE_INTERVAL, Predecessor,
+    FormerMember, Location, Locations, MAX_LOCATIONS, NewerLog, PROBE_INTERVAL, Predecessor,
 };
 pub use monitor::{CLUSTER_NOT_FOUND, JOIN_OTHER_CLUSTER, Monitor};
-pub use participation::{Admission, MAX_KNOWN_PEERS, PeerDiskIds};
+pub use participation::{Admission, MAX_KNOWN_PEERS, OUTDATED_DIRECTORY, PeerDiskIds};
 pub(crate) use peer_set::PeerSet;
 pub use plan::{StartError, StartFlags, StartMode, StartPlan};
 pub(crate) use rivals::Tenure;

@@ -36,6 +36,9 @@ pub struct ReplicaOptions {
     pub forwarding: bool,
     /// The leader raises an older store to the current request format, with its next write.
     pub raises_format: bool,
+    /// A sole voter campaigns as soon as its former peers have had time to reach it, and not at all
+    /// if one shows a newer log.
+    pub guards_sole_voter: bool,
     /// The history retention policy. `None` disables automatic compaction.
     pub retention: Option<Retention>,
 }
@@ -50,6 +53,7 @@ impl ReplicaOptions {
             repeat_expired_reads: true,
             forwarding: true,
             raises_format: true,
+            guards_sole_voter: true,
             retention: Some(Retention::default()),
             ..ReplicaOptions::default()
         }

@@ -149,6 +149,7 @@ impl<C: Caller> Node<C> {
     pub fn advance(&mut self, now: Time, env: &impl Environment) {
         self.follow_map();
         self.update_peers(now);
+        self.publish_outdated();
         if !self.view_waiters.is_empty() {
             self.refresh_view(now, env);
         }

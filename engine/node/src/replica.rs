@@ -9,6 +9,7 @@ mod memory;
 mod range;
 mod reads;
 mod snapshots;
+mod sole_voter;
 mod writes;
 
 use crate::batching::Batcher;
@@ -125,6 +126,7 @@ pub struct Replica<C> {
     configured_snapshot_bytes: u64,
     sent: applying::LastSent,
     snapshots: snapshots::SnapshotState,
+    sole_voter: sole_voter::SoleVoter,
     /// In `main`: the applied settings, which determine which commands are admitted.
     settings: Option<Arc<Settings>>,
     /// A range replica pauses at this time, unless `main` confirms the range map again first.
@@ -169,6 +171,7 @@ impl<C> Replica<C> {
             compaction_index: Index(0),
             sent: applying::LastSent::default(),
             snapshots: snapshots::SnapshotState::default(),
+            sole_voter: sole_voter::SoleVoter::default(),
             settings: None,
             // A replica that needs a confirmed range map starts paused, and others never pause.
             confirmed_until: if options.needs_confirmed_map {
@@ -191,9 +194,14 @@ impl<C> Replica<C> {
     /// Handles an input.
     pub(crate) fn input(&mut self, now: Time, input: ReplicaInput) {
         match input {
-            ReplicaInput::Message(_) if self.is_paused(now) => {}
-            ReplicaInput::Message(message) => self.raft.receive(now, message),
+            ReplicaInput::Message(message) => {
+                self.note_newer_log(&message);
+                if !self.is_paused(now) {
+                    self.raft.receive(now, message);
+                }
+            }
             ReplicaInput::Deadline => self.fire_due_timers(now),
+            ReplicaInput::Fire(Timer::Election) if !self.may_campaign(now) => {}
             ReplicaInput::Fire(timer) => self.raft.fire(now, timer),
             ReplicaInput::Link(peer, up) => self.raft.link(now, peer, up),
             ReplicaInput::PeerStopped(peer) => self.raft.peer_stopped(now, peer),
@@ -203,6 +211,7 @@ impl<C> Replica<C> {
             ReplicaInput::Resumed(pause) => {
                 self.raft.resumed(now, pause);
                 self.leases.on_resumed(now, pause);
+                self.sole_voter.on_resumed(pause);
             }
             ReplicaInput::Persisted(seq) => self.raft.persisted(now, seq),
             ReplicaInput::PersistFailed(seq) => self.raft.persist_failed(now, seq),
@@ -229,9 +238,13 @@ impl<C> Replica<C> {
     /// Fires the core's due timers. A range's heartbeat fires a little early, so that all ranges on
     /// this node send their heartbeats together.
     fn fire_due_timers(&mut self, now: Time) {
+        self.campaign_alone_if_due(now);
         let is_heartbeat_due = now >= self.aligned_heartbeat();
         if is_heartbeat_due {
             self.raft.fire(now, Timer::Heartbeat);
+        }
+        if !self.may_campaign(now) {
+            return self.raft.expire_without_election(now);
         }
         // After an early heartbeat, call the core again only if another timer is due.
         if !is_heartbeat_due || now >= self.raft.deadline() {
@@ -301,7 +314,10 @@ impl<C> Replica<C> {
         if self.halted.is_some() {
             return None;
         }
-        let output = self.raft.poll()?;
+        let mut output = self.raft.poll()?;
+        if let Output::Send(message) = &mut output {
+            self.admit_lost_entries(message);
+        }
         match &output {
             Output::Send(message) => {
                 if let Some(entry) = self.sent.corrupt_retransmission(message) {
@@ -405,7 +421,8 @@ impl<C> Replica<C> {
     /// When to send [`ReplicaInput::Deadline`]. Sending it earlier is harmless but wasteful.
     #[must_use]
     pub fn timer(&self) -> Time {
-        self.raft.deadline().min(self.aligned_heartbeat())
+        let due = self.raft.deadline().min(self.aligned_heartbeat());
+        due.min(self.sole_voter.deadline())
     }
 
     /// Whether this replica leads and has uncommitted entries.

@@ -1,5 +1,11 @@
 //! Node URLs, as used in flags, handshakes and the data directory.
 
+use std::time::Duration;
+
+/// How long a node reuses a DNS lookup. It finds a name's new address up to this much later, so a
+/// sole voter that is known by a name waits this much longer before it campaigns.
+pub const LOOKUP_REUSE: Duration = Duration::from_secs(2);
+
 /// The URL of a node: `http://host:port` or `https://host:port`, with nothing after it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerUrl {

@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::node::NodeInput;
+use raftwerk_core::Index;
 use raftwerk_net::client::ClientError;
 use raftwerk_net::client::connect::ConnectTimeouts;
 use raftwerk_node::admission::{Dialer, Introduction, Meeting, PROBE_INTERVAL, Side};
@@ -58,6 +59,7 @@ fn with_dialer<T>(peers: &Peers, build: impl FnOnce(&Dialer) -> T) -> T {
         hello: &peers.hello,
         leads: peers.groups.main.progress().is_leader(),
         has_seen_leader: peers.groups.main.progress().has_seen_leader(),
+        commit: Index(peers.groups.main.progress().commit()),
         peers: &peers.addresses(),
         settings: &peers.settings.get(),
         locations: &peers.records.locations(),
@@ -104,6 +106,9 @@ pub(crate) fn handle(peers: &Peers, theirs: &Introduction) {
     if theirs.concerns_rival(&peers.hello) {
         let ours = with_dialer(peers, |dialer| dialer.respond());
         report_meeting(peers, Side::Acceptor, ours, theirs.clone());
+    }
+    if let Some(commit) = theirs.commit_for(&peers.hello) {
+        handshake::notify_node(peers, NodeInput::PeerCommit(commit));
     }
     if theirs.reports_data_loss(&peers.hello) {
         handshake::notify_node(

@@ -81,7 +81,7 @@ use groups::Groups;
 use link::Link;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_node::admission::{KnownAddresses, Locations, PeerAddress};
+use raftwerk_node::admission::{KnownAddresses, Locations, NewerLog, PeerAddress};
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::NodeId;
 
@@ -347,6 +347,11 @@ impl Peers {
     /// Persists what this node has decided about other clusters.
     pub fn on_verdicts_changed(&self) {
         self.tasks.save_in_background(PeerRecords::save_verdicts);
+    }
+
+    /// Persists the proof that this data directory is an old copy.
+    pub fn on_newer_log(&self, newer: NewerLog) {
+        self.update_locations(|locations| locations.on_newer_log(newer));
     }
 
     /// The new node that runs at a member's address, if any.

@@ -51,11 +51,13 @@ impl PeerRecords {
     /// A file exists but cannot be parsed.
     pub fn new(dir: DataDir) -> Result<PeerRecords, NodeError> {
         let disk_ids = dir.read("peers.json")?.unwrap_or_default();
-        let admission = Admission::new(disk_ids, dir.data_loss_reports()?, dir.removed()?)
+        let locations: Locations = dir.read(LOCATIONS_FILE)?.unwrap_or_default();
+        let mut admission = Admission::new(disk_ids, dir.data_loss_reports()?, dir.removed()?)
             .with_verdicts(dir.read(RIVALS_FILE)?.unwrap_or_default());
+        admission.newer_logs.clone_from(&locations.newer_logs);
         let identity = dir.identity()?;
         Ok(PeerRecords {
-            locations: Mutex::new(dir.read(LOCATIONS_FILE)?.unwrap_or_default()),
+            locations: Mutex::new(locations),
             dir,
             writing: Mutex::default(),
             writing_disk_ids: Mutex::default(),

@@ -13,7 +13,6 @@
 //! | `iteration`                 | runs one replica                                       |
 //! | `log_buffer`                | lets the ranges share an fsync                         |
 //! | `pauses`                    | measures the time in which the process did not run     |
-//! | `sole_voter`                | brings forward the election of a group's only voter    |
 //! | `callers`, `changes`        | replies and reads; leader, membership and disk changes |
 //! | `snapshots`, `large_command` | work on other threads                                  |
 
@@ -27,7 +26,6 @@ mod log_buffer;
 mod node;
 mod pauses;
 mod snapshots;
-mod sole_voter;
 
 pub use group::ReplicaParts;
 
@@ -275,10 +273,7 @@ impl EventLoop {
         let has_work = driver.host.budget.is_exhausted() || driver.has_watches_to_wake;
         driver.due = match has_work {
             true => IMMEDIATELY,
-            false => self.node[group]
-                .deadline()
-                .min(driver.publisher.view_due())
-                .min(driver.first_election),
+            false => self.node[group].deadline().min(driver.publisher.view_due()),
         };
     }
 }

@@ -151,7 +151,6 @@ async fn prepare(
     options.check_early()?;
     options.check_data()?;
     options.wait_for_valid_certificates().await;
-    join::bootstrap::outwait_lookups(options).await;
     let listener = start::listen(options.listen)?;
     if options.bootstrap {
         join::bootstrap::prepare(options)?;

@@ -130,6 +130,7 @@ impl RunningNode {
             flags: options.names.flags,
             cluster: options.cluster.to_string(),
             created_cluster: options.names.created_cluster,
+            url: hello.url.clone(),
         };
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);

@@ -4,6 +4,7 @@ use super::address::is_same_address;
 use super::seniority::creation_time;
 use super::{Admission, FormerMember, Location, Locations, Predecessor, Verdicts};
 use crate::settings::Settings;
+use raftwerk_core::Index;
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,8 @@ pub struct Introduction {
     pub leads: bool,
     /// Whether it has had a leader in this run.
     pub has_seen_leader: bool,
+    /// Its `commitIndex` in `main`, or 0 if it runs release 0.11.0.
+    pub commit: u64,
     /// Whether its cluster was created with `--bootstrap`.
     pub is_bootstrapped: bool,
     /// A member has run at the dialed address, and is not known to have moved. The address is not a
@@ -137,6 +140,19 @@ impl Introduction {
             && former.any(|member| member.node == ours.node && member.disk != ours.disk)
     }
 
+    /// The sender's `commitIndex`, if it counts entries of the receiver's own log. The driver then
+    /// reports it to the node.
+    #[must_use]
+    pub fn commit_for(&self, ours: &PeerHello) -> Option<Index> {
+        // An operator can give a new cluster the `--cluster` of an earlier one, whose members may
+        // still run. They have never seen this disk.
+        let former = self.former.iter().map(|member| member.disk);
+        let mut disks = former.chain(self.expected.iter().map(|location| location.disk));
+        let is_same_log = self.cluster == ours.cluster.to_string()
+            && (creation_time(&self.cluster).is_some() || disks.any(|disk| disk == ours.disk));
+        is_same_log.then_some(Index(self.commit))
+    }
+
     /// Whether the receiver may look for its cluster at the sender's address. If the sender has seen
     /// a member move away from the receiver's address, it may belong to a copy of the cluster.
     #[must_use]
@@ -164,6 +180,8 @@ pub struct Dialer<'a> {
     pub leads: bool,
     /// Whether it has had a leader in this run.
     pub has_seen_leader: bool,
+    /// Its `commitIndex` in `main`.
+    pub commit: Index,
 }
 
 impl Dialer<'_> {
@@ -278,6 +296,7 @@ impl Dialer<'_> {
             url: self.hello.url.clone(),
             leads: self.leads,
             has_seen_leader: self.has_seen_leader,
+            commit: self.commit.0,
             is_bootstrapped: self.settings.ranges.self_healing
                 || (may_lack_setting && self.began_with_one_node()),
             arrivals: Vec::from_iter(

@@ -17,16 +17,16 @@ use super::address::is_same_address;
 use super::rivals::is_cluster_id;
 use super::seniority::creation_time;
 use super::{Admission, HandshakeError, Introduction};
-use raftwerk_core::Span;
+use raftwerk_core::{LogId, Span};
 use raftwerk_wire::frame::PeerHello;
-use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::peer_url::PeerUrl;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How often each member dials a removed member's address. This is below the default election
-/// timeout, so that a wiped first node stops before it acknowledges a write.
+/// How often each member dials a removed member's address. A sole voter leaves time for two probes,
+/// so that a wiped first node stops before it acknowledges a write.
 pub const PROBE_INTERVAL: Span = Span::millis(250);
 
 /// How long a former member's address is remembered: seven days.
@@ -41,7 +41,7 @@ pub const MAX_LOCATIONS: usize = 64;
 /// Where a data directory runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Location {
-    disk: u64,
+    pub(super) disk: u64,
     pub(super) url: String,
     /// The number of its latest start.
     start: u64,
@@ -114,6 +114,15 @@ impl Predecessor {
     }
 }
 
+/// Proof that a directory is an old copy of itself: a peer had a newer log than a replica that took
+/// itself for the only voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewerLog {
+    pub(crate) group: GroupId,
+    pub(crate) replica: ReplicaId,
+    pub(crate) position: LogId,
+}
+
 /// The locations that a node knows. The driver persists them after each change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -133,9 +142,18 @@ pub struct Locations {
     unseen_since_move: BTreeSet<NodeId>,
     pub(super) former: Vec<FormerMember>,
     pub(super) predecessor: Option<Predecessor>,
+    /// At most one for each group.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub newer_logs: Vec<NewerLog>,
 }
 
 impl Locations {
+    /// Carries out [`Output::NewerLog`](crate::node::Output::NewerLog).
+    pub fn on_newer_log(&mut self, newer: NewerLog) {
+        self.newer_logs.retain(|known| known.group != newer.group);
+        self.newer_logs.push(newer);
+    }
+
     /// What a directory keeps when it is recovered from `cluster`. `peers` are its stored addresses.
     #[must_use]
     pub fn after_recovery(self, cluster: &str, peers: Vec<String>, unix_millis: u64) -> Locations {

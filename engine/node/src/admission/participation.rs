@@ -26,12 +26,15 @@
 //! decides whether it stops.
 
 use super::rivals::Rivals;
-use super::{Exclusion, HandshakeError, Meeting, Origin, StartState, Tenure, Verdicts};
-use raftwerk_core::{Span, Term, Time};
-use raftwerk_wire::client::health::HealthProblem;
+use super::{Exclusion, HandshakeError, Meeting, NewerLog, Origin, StartState, Tenure, Verdicts};
+use raftwerk_core::{LogId, Span, Term, Time};
+use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::frame::PeerHello;
-use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The kind of problem if a peer has a newer log than a node that takes itself for the only voter.
+pub const OUTDATED_DIRECTORY: &str = "outdated_directory";
 
 /// How long a new node accepts a data loss report from any peer.
 const NEW_NODE_PERIOD: Span = Span::millis(60_000);
@@ -62,6 +65,10 @@ pub struct Admission {
     rivals: Rivals,
     /// How this node came to be in its cluster.
     pub origin: Origin,
+    /// The persisted [`Locations::newer_logs`](super::Locations::newer_logs), as of the start.
+    pub newer_logs: Vec<NewerLog>,
+    /// See [`Replica::is_outdated`](crate::Replica::is_outdated).
+    pub(crate) is_outdated: bool,
 }
 
 impl Admission {
@@ -91,10 +98,24 @@ impl Admission {
         self
     }
 
-    /// Call once at startup.
+    /// Call once at startup, after setting the `origin`.
     pub fn start(&mut self, now: Time, start: &StartState) {
         self.awaited_peers = start.required_peers.iter().copied().collect();
-        self.empty_start_time = start.has_no_history.then_some(now);
+        // A node that creates a cluster alone stays new until its former peers can have found it.
+        let is_alone = start.is_new && start.required_peers.is_empty();
+        let lookup_time = if is_alone {
+            self.origin.lookup_time()
+        } else {
+            Span(0)
+        };
+        self.empty_start_time = start.has_no_history.then_some(now + lookup_time);
+    }
+
+    /// The position that a peer showed to this replica in an earlier run.
+    pub(crate) fn newer_log(&self, group: GroupId, replica: ReplicaId) -> Option<LogId> {
+        let mut stored = self.newer_logs.iter();
+        let found = stored.find(|newer| (newer.group, newer.replica) == (group, replica));
+        found.map(|newer| newer.position)
     }
 
     /// Whether the node is *open*, which means that it accepts Raft messages. It is open once all
@@ -236,10 +257,23 @@ impl Admission {
         &self.rivals.verdicts
     }
 
-    /// What the log and the status should report about another cluster that also serves.
+    /// What the log and the status should report about an old data directory, or about another
+    /// cluster that also serves.
     #[must_use]
-    pub fn problem(&self, now: Time) -> Option<HealthProblem> {
-        self.rivals.problem(now).filter(|_| !self.has_lost_data())
+    pub fn problem(&self, now: Time, node: NodeId) -> Option<HealthProblem> {
+        if self.has_lost_data() {
+            return None;
+        }
+        if !self.is_outdated {
+            return self.rivals.problem(now);
+        }
+        let message = "its data directory is older than its cluster: it lists this node as the \
+                       only voter, but a peer has a newer log. The node waits for a leader";
+        let remedy = "Start the other members. If they have a leader and this lasts, replace this \
+                      node. If no other voter is left, stop all nodes, and run `raftwerk recover` \
+                      on the data directory with the newest log.";
+        let problem = Severity::Degraded.problem(OUTDATED_DIRECTORY, message, remedy);
+        Some(problem.on(node))
     }
 
     /// Whether the node has stopped in favor of another cluster. It still allows a backup.

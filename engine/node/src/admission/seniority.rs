@@ -7,8 +7,9 @@
 //!
 //! These rules are frozen. A case that they miss gets a warning or a line in the manual, not a rule.
 
-use super::{Introduction, StartFlags, Tenure};
-use raftwerk_core::ClusterId;
+use super::{Introduction, PROBE_INTERVAL, StartFlags, Tenure};
+use raftwerk_core::{ClusterId, Span};
+use raftwerk_wire::peer_url::{LOOKUP_REUSE, PeerUrl};
 
 /// A dated cluster ID consists of this bit, 35 random bits, and the creation time.
 const DATED_BIT: u32 = 79;
@@ -38,9 +39,26 @@ pub struct Origin {
     pub cluster: String,
     /// See [`JoinState::has_created`](super::joining::JoinState::has_created).
     pub created_cluster: bool,
+    /// The URL that it advertises.
+    pub url: String,
 }
 
 impl Origin {
+    /// How long after this node's start its former peers have reached it, if they can.
+    pub(crate) fn contact_time(&self) -> Span {
+        Span(2 * PROBE_INTERVAL.0 + self.lookup_time().0)
+    }
+
+    /// How long they may keep dialing its name's previous address.
+    pub(super) fn lookup_time(&self) -> Span {
+        match PeerUrl::parse(&self.url) {
+            Ok(url) if url.has_host_name() && url.host() != "localhost" => {
+                Span(LOOKUP_REUSE.as_micros() as u64)
+            }
+            _ => Span(0),
+        }
+    }
+
     /// Whether `claim` shows that this node's cluster was created in place of the claimant's member.
     /// `ours` is this node's response.
     pub(super) fn is_accidental(

@@ -6,7 +6,7 @@ mod turnover;
 use super::joining::{Discovery, DiscoveryRound, JoinDecision, JoinState};
 use super::*;
 use crate::settings::Settings;
-use raftwerk_core::{ClusterId, Span, Time};
+use raftwerk_core::{ClusterId, Index, Span, Time};
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
@@ -174,6 +174,7 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
             peers: &[(NodeId(31), url(20))].into(),
             leads: false,
             has_seen_leader: false,
+            commit: Index(0),
         };
         dialer.probes(unix_seconds)
     };
@@ -232,6 +233,7 @@ fn moved_node_claims_only_the_addresses_of_peers_that_it_has_met_since() {
             peers: &[(NodeId(1), url(1))].into(),
             leads: true,
             has_seen_leader: true,
+            commit: Index(0),
         };
         let mut after_removal = locations.clone();
         after_removal.on_peer_dropped(&admission, NodeId(1), url(1), 0, |_| false);
@@ -457,4 +459,42 @@ fn only_a_new_directory_at_its_address_replaces_a_member() {
     dial(4, &started(&new, 4, 2), &mut leader).unwrap();
     assert_eq!(leader.replacement_of(NodeId(2), NodeId(1)), Some(NodeId(4)));
     assert_eq!(leader.replacement_of(NodeId(4), NodeId(1)), None);
+}
+
+#[test]
+fn only_a_name_that_can_move_adds_the_lookup_cache_to_the_wait() {
+    for (url, millis) in [
+        ("http://10.0.0.1:7878", 500),
+        ("http://localhost:7878", 500),
+        ("http://node1:7878", 2_500),
+    ] {
+        let origin = Origin {
+            url: url.to_string(),
+            ..Origin::default()
+        };
+        assert_eq!(origin.contact_time(), Span::millis(millis), "{url}");
+    }
+}
+
+/// `--cluster` can repeat, so a member of an earlier cluster may call with the same ID.
+#[test]
+fn commit_index_counts_only_from_a_peer_of_this_directory() {
+    let ours = hello(1, 11);
+    let introduction = |disk| {
+        let mut seen = Locations::default();
+        seen.on_start(&hello(1, disk), &[], 0);
+        Introduction {
+            cluster: ours.cluster.to_string(),
+            commit: 9,
+            expected: seen.own,
+            ..Introduction::default()
+        }
+    };
+    assert_eq!(introduction(11).commit_for(&ours), Some(Index(9)));
+    assert_eq!(introduction(12).commit_for(&ours), None);
+    let other_cluster = Introduction {
+        cluster: dated_cluster_id(0, 0).to_string(),
+        ..introduction(11)
+    };
+    assert_eq!(other_cluster.commit_for(&ours), None);
 }

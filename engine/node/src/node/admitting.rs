@@ -3,10 +3,10 @@
 //! The driver checks each handshake with [`Admission::check_peer`], persists what that requires, and
 //! reports the result here.
 
-use super::{Caller, MAIN, Node, Output};
-use crate::admission::{Admission, Meeting, PeerDiskIds, Tenure};
+use super::{Caller, MAIN, Node, Output, Recipient};
+use crate::admission::{Admission, Meeting, NewerLog, PeerDiskIds, Tenure};
 use crate::replica::{Replica, ReplicaInput};
-use raftwerk_core::{EntryBody, Index, Time};
+use raftwerk_core::{EntryBody, Index, LogId, Span, Term, Time};
 use raftwerk_kv::{Command, Request};
 use raftwerk_wire::ids::{GroupId, NodeId};
 
@@ -29,7 +29,55 @@ impl<C: Caller> Node<C> {
             }
             return;
         }
-        self.replica_mut(group).input(now, input);
+        let replica = self.replica_mut(group);
+        replica.input(now, input);
+        if let Some(position) = replica.take_newer_log() {
+            self.store_newer_log(group, position);
+        }
+    }
+
+    pub(super) fn start_replica(
+        &mut self,
+        now: Time,
+        group: GroupId,
+        mut replica: Box<Replica<Recipient>>,
+    ) {
+        let view = replica.raft().view();
+        // The node creates a range's replica only once, so a new one has no former peers.
+        let contact_time = if group != MAIN && view.term() == Term(0) {
+            Span(0)
+        } else {
+            self.admission.origin.contact_time()
+        };
+        let newer_log = self.admission.newer_log(group, view.id());
+        replica.await_former_peers(now, contact_time, newer_log);
+        self.group(group).replica = Some(replica);
+    }
+
+    pub(super) fn on_peer_commit(&mut self, index: Index) {
+        let main = self.replica_mut(MAIN);
+        main.on_peer_commit(index);
+        if let Some(position) = main.take_newer_log() {
+            self.store_newer_log(MAIN, position);
+        }
+    }
+
+    fn store_newer_log(&mut self, group: GroupId, position: LogId) {
+        let replica = self[group].raft().view().id();
+        self.outputs.push_back(Output::NewerLog(NewerLog {
+            group,
+            replica,
+            position,
+        }));
+    }
+
+    /// Lets the status report whether `main` is outdated.
+    pub(super) fn publish_outdated(&mut self) {
+        let is_outdated = self[MAIN].is_outdated();
+        if is_outdated != self.admission.is_outdated {
+            self.admission.is_outdated = is_outdated;
+            self.outputs.push_back(Output::AdmissionChanged);
+        }
     }
 
     /// Installs the disk IDs from [`Admission::check_peer`], which are now durable.

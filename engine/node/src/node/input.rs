@@ -6,7 +6,7 @@ use crate::admission::{Meeting, PeerDiskIds};
 use crate::forward::Executor;
 use crate::locks::Waiter;
 use crate::replica::{MemoryUsage, Replica};
-use raftwerk_core::Time;
+use raftwerk_core::{Index, Time};
 use raftwerk_kv::KeyValue;
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
@@ -58,6 +58,8 @@ pub enum Input<C> {
     /// A peer knows this node with another disk ID, so this node has lost its data. The fields are
     /// the peer's ID and whether the peer is the leader.
     DataLossReported(NodeId, bool),
+    /// A peer has sent this [`Introduction::commit_for`](crate::admission::Introduction::commit_for).
+    PeerCommit(Index),
     /// This node has met another cluster, or a peer that has met one.
     Meeting(Box<Meeting>),
     /// This peer reports the ranges that it leads.
@@ -90,7 +92,7 @@ impl<C: Caller> Node<C> {
             Input::PauseWrites(until) => self.calls.throttle.paused_until = until,
             Input::Replica(group, input) => self.input(now, group, input),
             Input::Restore(group, replica) => self.placement.restore(group, replica),
-            Input::Start(group, replica) => self.group(group).replica = Some(replica),
+            Input::Start(group, replica) => self.start_replica(now, group, replica),
             Input::Stop(group) => {
                 let stopped = self.stop(group);
                 self.outputs.extend(stopped.map(Output::Stopped));
@@ -115,6 +117,7 @@ impl<C: Caller> Node<C> {
             Input::DataLossReported(peer, peer_is_leader) => {
                 self.on_data_loss_reported(now, peer, peer_is_leader)
             }
+            Input::PeerCommit(index) => self.on_peer_commit(index),
             Input::Meeting(meeting) => self.on_meeting(now, &meeting),
             Input::Reports(peer, reports) => {
                 for report in reports {

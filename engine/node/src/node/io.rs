@@ -1,6 +1,6 @@
 //! A node's options, calls and outputs.
 
-use crate::admission::{Admission, UsedIds};
+use crate::admission::{Admission, NewerLog, UsedIds};
 use crate::forward::{
     AttemptOutcome, Effect, Executor, Leadership, Policy, RequestError, RetryWindow,
 };
@@ -352,6 +352,8 @@ pub enum Output<C> {
     DataLossDetected,
     /// Persist [`Admission::verdicts`](crate::admission::Admission::verdicts).
     VerdictsChanged,
+    /// Persist this with [`Locations::on_newer_log`](crate::admission::Locations::on_newer_log).
+    NewerLog(NewerLog),
     /// Persist whether this node has been removed from the cluster.
     Removed(bool),
     /// Connect to exactly these peers.

@@ -40,9 +40,9 @@ impl<C> Replica<C> {
     }
 
     /// Rejects a request while paused. Dropping messages is not enough, because a sole voter needs
-    /// none.
+    /// none. For the same reason, one that has elected itself stops serving once it is outdated.
     pub(super) fn check_not_paused(&self, now: Time) -> Result<(), Refusal> {
-        if !self.is_paused(now) {
+        if !self.is_paused(now) && !self.is_outdated() {
             return Ok(());
         }
         let hint = None;

@@ -7,6 +7,7 @@ mod leases;
 mod memory;
 mod range;
 mod reads;
+mod sole_voter;
 mod writes;
 
 use super::*;

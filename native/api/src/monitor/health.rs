@@ -124,7 +124,7 @@ fn name_of(group: &GroupHandle) -> &str {
 
 fn report_other_clusters(node: &LocalNode, problems: &mut Vec<HealthProblem>) {
     let admission = node.peers.records.admission();
-    problems.extend(admission.problem(clock::now()));
+    problems.extend(admission.problem(clock::now(), node.id));
     // The exclusion has the only remedy. Starting the other members could revive a second store.
     if admission.has_yielded() {
         problems

@@ -2,7 +2,7 @@
 //!
 //! DNS has its own timeout, because a dead name server takes far longer than a connection may. A
 //! lookup blocks its thread, so there is one thread per name, however many callers wait. Its result
-//! is cached even if they all time out. It is reused for [`REUSE_TIME`], also if it is a failure,
+//! is cached even if they all time out. It is reused for [`LOOKUP_REUSE`], also if it is a failure,
 //! because a node dials a missing peer ten times a second. After that, a connection resolves the name
 //! again, and falls back to the cached addresses if that is slow or fails.
 //!
@@ -10,6 +10,7 @@
 //! unreachable IPv6 address does not delay IPv4. The address that worked is tried first next time.
 
 use parking_lot::Mutex;
+use raftwerk_wire::peer_url::LOOKUP_REUSE;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
@@ -29,9 +30,6 @@ const MAX_CACHED_NAMES: usize = 256;
 
 /// The maximum number of addresses to try per name.
 const MAX_ADDRESSES: usize = 64;
-
-/// How long a lookup's result spares the next one. A host at a new address is found this much later.
-pub const REUSE_TIME: Duration = Duration::from_secs(2);
 
 /// How long to wait for a fresh lookup before using cached addresses.
 const REFRESH_WAIT: Duration = Duration::from_millis(100);
@@ -148,7 +146,7 @@ impl Host {
     /// The lookup in progress, or one that has just ended.
     fn current_lookup(&self) -> Option<watch::Receiver<Option<Lookup>>> {
         match &self.finished {
-            Some((time, error)) if time.elapsed() < REUSE_TIME => {
+            Some((time, error)) if time.elapsed() < LOOKUP_REUSE => {
                 let result = error
                     .clone()
                     .map_or_else(|| Ok(self.addresses.clone()), Err);

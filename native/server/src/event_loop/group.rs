@@ -2,7 +2,6 @@
 
 use super::host::ServerHost;
 use super::log_buffer::LogBuffer;
-use super::sole_voter;
 use crate::disk::Booted;
 use crate::publisher::Publisher;
 use raftwerk_channels::clock;
@@ -62,8 +61,6 @@ pub struct GroupDriver {
     pub(super) span: Span,
     /// When the replica must next run, even without input.
     pub(super) due: Time,
-    /// When a sole voter campaigns after its start. `Time::NEVER` for any other, and afterward.
-    pub(super) first_election: Time,
     /// The last iteration has not woken all watches that have events.
     pub(super) has_watches_to_wake: bool,
     /// The total of the process's pauses when the replica last ran.
@@ -111,7 +108,6 @@ impl GroupDriver {
         let (running, stopped) = watch::channel(());
         let id = raft.view().id().0;
         let was_suspect_at_boot = raft.view().suspect().is_some();
-        let first_election = sole_voter::first_election(clock::now(), group, &raft);
         let options = ReplicaOptions {
             node: parts.status.node,
             group,
@@ -155,7 +151,6 @@ impl GroupDriver {
             span: parts.span,
             // The first iteration publishes the initial state, and handles the boot outputs.
             due: super::IMMEDIATELY,
-            first_election,
             has_watches_to_wake: false,
             reported_pauses: None,
             was_suspect_at_boot,

@@ -4,13 +4,12 @@
 use super::group::GroupDriver;
 use super::large_command::LargeCommand;
 use super::pauses::Pauses;
-use super::sole_voter;
 use crate::report;
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::trace::{Role, Timer};
+use raftwerk_core::trace::Timer;
 use raftwerk_core::{Fence, Output, Span, Time};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
@@ -40,7 +39,6 @@ impl Iteration<'_> {
         if total > reported {
             let pause = Span(total.0 - reported.0);
             self.input(now, ReplicaInput::Resumed(pause));
-            self.driver.first_election = self.driver.first_election + pause;
         }
         for event in batch {
             self.handle_event(now, event);
@@ -50,9 +48,6 @@ impl Iteration<'_> {
             self.handle_outputs(now);
         }
 
-        if now >= self.driver.first_election {
-            self.campaign_alone(now);
-        }
         let timer_deadline = self.node[self.group].timer();
         if now >= timer_deadline {
             self.input(now, ReplicaInput::Deadline);
@@ -86,18 +81,6 @@ impl Iteration<'_> {
         }
         self.warn_about_data_loss();
         self.publish(now);
-    }
-
-    /// Starts a sole voter's first election, unless its timer or a former peer came first.
-    fn campaign_alone(&mut self, now: Time) {
-        self.driver.first_election = Time::NEVER;
-        let raft = self.node[self.group].raft();
-        if raft.view().role() == Role::Follower
-            && sole_voter::is_only_voter(raft)
-            && self.node.admission().is_participating()
-        {
-            self.input(now, ReplicaInput::Fire(Timer::Election));
-        }
     }
 
     /// Publishes the state to observers, handlers and metrics.

@@ -203,6 +203,7 @@ impl EventLoop {
             Output::AdmissionChanged => peers.records.publish(self.node.admission()),
             Output::DataLossDetected => peers.on_data_loss_reported(),
             Output::VerdictsChanged => peers.on_verdicts_changed(),
+            Output::NewerLog(newer) => peers.on_newer_log(newer),
             Output::Removed(is_removed) => {
                 self.groups[super::MAIN_POSITION].status.removed = is_removed;
                 peers.roster.set_removed(is_removed);

@@ -9,34 +9,10 @@ use crate::options::NodeOptions;
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::data_dir::DataDir;
 use raftwerk_disk::identity::generate_id;
-use raftwerk_net::client::connect::REUSE_TIME;
 use raftwerk_node::admission::joining::JoinState;
 use raftwerk_node::admission::{StartPlan, dated_cluster_id};
-use raftwerk_wire::peer_url::PeerUrl;
 use std::time::UNIX_EPOCH;
-use tokio::time::sleep;
-use tracing::{info, warn};
-
-/// Delays the first start of a cluster's only initial member, if it is known by a host name.
-///
-/// It may be a wiped member in a new container, whose former peers must stop it before it acknowledges
-/// a write. They dial the name's old address until their last lookup expires.
-pub async fn outwait_lookups(options: &NodeOptions) {
-    let own_url = match &options.initial_cluster[..] {
-        [] if options.bootstrap => options.advertise.as_ref(),
-        [(_, url)] => options.advertise.as_ref().or(Some(url)),
-        _ => None,
-    };
-    let own_url = own_url.and_then(|url| PeerUrl::parse(url).ok());
-    if let Some(url) = own_url.filter(|url| url.has_host_name() && url.host() != "localhost")
-        && !record::has_been_member(&options.data)
-    {
-        let (host, seconds) = (url.host(), REUSE_TIME.as_secs());
-        info!(parent: &logging::node(options.id), "waiting {seconds} s before creating a cluster, \
-                                                   in case another still knows {host} by an old address");
-        sleep(REUSE_TIME).await;
-    }
-}
+use tracing::warn;
 
 /// Stores the assignment of the first node, unless the directory has been used.
 ///

@@ -18,6 +18,7 @@ impl Case {
             flags: flags(StartMode::Bootstrap),
             cluster: cluster.clone(),
             created_cluster: true,
+            url: url(1),
         };
         Case {
             admission,
@@ -64,7 +65,7 @@ impl Case {
     }
 
     fn reported(&self, seconds: u64) -> Option<String> {
-        Some(self.admission.problem(after(seconds))?.kind)
+        Some(self.admission.problem(after(seconds), NodeId(1))?.kind)
     }
 
     /// Restarts the node without a marker file.

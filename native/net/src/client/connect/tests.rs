@@ -23,7 +23,7 @@ fn resolver(resolve: fn(&str) -> io::Result<Vec<IpAddr>>) -> &'static Resolver {
 fn expire(resolver: &Resolver, host: &str) {
     let mut hosts = resolver.hosts.lock();
     let (time, _) = hosts.get_mut(host).unwrap().finished.as_mut().unwrap();
-    *time -= REUSE_TIME;
+    *time -= LOOKUP_REUSE;
 }
 
 async fn server() -> (TcpListener, u16) {

@@ -220,7 +220,7 @@ impl Host {
         let problem = server
             .node
             .admission()
-            .problem(now)
+            .problem(now, server.hello.node)
             .or(server.polling.problem.clone())?;
         Some(match problem.kind.as_str() {
             CLUSTER_NOT_FOUND => Advice::Join,

@@ -131,6 +131,7 @@ impl Server {
             peers: &self.dir.addresses,
             leads: self.leads(),
             has_seen_leader: self.has_seen_leader,
+            commit: self.view().commit(),
         }
     }
 
@@ -312,6 +313,9 @@ impl Server {
             if response.cluster != request.cluster {
                 self.meet(now, Side::Dialer, request, &response);
             }
+        }
+        if let Some(commit) = request.commit_for(&acceptor.hello) {
+            acceptor.node.handle(now, Input::PeerCommit(commit));
         }
         if request.reports_data_loss(&acceptor.hello) {
             acceptor

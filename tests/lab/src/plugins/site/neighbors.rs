@@ -207,7 +207,7 @@ impl Site {
     fn reports(&self, host: usize, kind: &str) -> bool {
         let problem = self
             .server(host)
-            .and_then(|server| server.node.admission().problem(self.now));
+            .and_then(|server| server.node.admission().problem(self.now, server.hello.node));
         problem.is_some_and(|problem| problem.kind == kind)
     }
 

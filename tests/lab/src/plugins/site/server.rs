@@ -170,7 +170,9 @@ impl Server {
             flags: host.command.flags(),
             cluster: cluster.to_string(),
             created_cluster,
+            url: host.url.clone(),
         };
+        admission.newer_logs.clone_from(&dir.locations.newer_logs);
         admission.start(
             site.now,
             &StartState::of(id, &dir.initial_members, &dir.log),
@@ -364,6 +366,10 @@ impl Server {
                 }
                 Output::VerdictsChanged => {
                     self.dir.verdicts = self.node.admission().verdicts().clone()
+                }
+                Output::NewerLog(newer) => {
+                    self.dir.locations.on_newer_log(newer);
+                    site.counters.add("site.newer_logs", 1);
                 }
                 Output::Removed(is_removed) => self.dir.is_removed = is_removed,
                 Output::Peers(peers) => self.serve_only(site, peers),
