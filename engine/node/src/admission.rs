@@ -71,6 +71,7 @@
 //!
 //! | file         | decides                                                                  |
 //! |--------------|--------------------------------------------------------------------------|
+//! | `lifecycle`  | in which order the others run, with their timers and retries             |
 //! | `plan`       | whether a process resumes, creates a cluster or looks for one            |
 //! | `joining`    | how a node without `--id` gets one, and whether a given id is free       |
 //! | `bootstrap`  | how such nodes agree on one new cluster                                  |
@@ -88,7 +89,8 @@
 //!
 //! `participation` and `peer_set` are parts of the [`Node`](crate::Node). `joining` and
 //! `bootstrap` run before the node exists, because they find its ID. The driver stores the used
-//! IDs, and the node queries them. It runs the others beside the node.
+//! IDs, and the node queries them. `lifecycle` runs the others beside the node. The replica decides
+//! when a sole voter may campaign (`replica/sole_voter.rs`).
 
 mod addition;
 mod address;
@@ -98,6 +100,7 @@ mod exclusion;
 mod handshake;
 mod introduction;
 pub mod joining;
+pub mod lifecycle;
 mod locations;
 mod monitor;
 mod participation;

@@ -2,6 +2,7 @@
 
 use raftwerk_disk::data_dir::DataError;
 use raftwerk_disk::identity::RandomError;
+use raftwerk_node::admission::lifecycle::Exit;
 use raftwerk_wire::newer::NewerVersionError;
 use std::fmt;
 
@@ -43,6 +44,15 @@ impl From<DataError> for NodeError {
         match error {
             DataError::Unusable(message) => NodeError::Data(message),
             DataError::Newer(newer) => NodeError::Newer(newer),
+        }
+    }
+}
+
+impl From<Exit> for NodeError {
+    fn from(exit: Exit) -> NodeError {
+        match exit {
+            Exit::Flags(message) | Exit::Timeout(message) => NodeError::Options(vec![message]),
+            Exit::Data(message) | Exit::Copy(message) => NodeError::Data(message),
         }
     }
 }

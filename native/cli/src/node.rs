@@ -178,7 +178,7 @@ impl NodeCommand {
         check_writable(data)?;
         let flags = options.names.flags;
         // A removed node that may get a new ID starts over with an empty directory.
-        if flags.rejoins() || (flags.allow_new_id() && must_finish_archive(data)) {
+        if flags.must_archive(must_finish_archive(data)) {
             archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;

@@ -38,7 +38,6 @@ pub use start::RunningNode;
 use crate::options::NodeOptions;
 use crate::signals::Signals;
 use raftwerk_channels::error::NodeError;
-use raftwerk_net::client::Client;
 use raftwerk_net::open_files;
 use std::net::TcpListener;
 use std::ops::ControlFlow;
@@ -152,27 +151,13 @@ async fn prepare(
     options.check_data()?;
     options.wait_for_valid_certificates().await;
     let listener = start::listen(options.listen)?;
-    if options.bootstrap {
-        join::bootstrap::prepare(options)?;
+    if options.advertise.is_none() && (options.names.cluster_assigns_id || !options.join.is_empty())
+    {
+        options.advertise = Some(join::address::advertised_url(options, &listener).await?);
     }
-    if options.names.cluster_assigns_id || !options.join.is_empty() {
-        if options.advertise.is_none() {
-            options.advertise = Some(join::address::advertised_url(options, &listener).await?);
-        }
-        // Without `--id`, get an ID and the member list from the cluster.
-        if options.names.cluster_assigns_id {
-            options.names.resolved_join = join::address::resolved_join(options).await;
-            join::assign::complete(options, &listener).await?;
-        }
-        let checked = options.check().map_err(NodeError::Options)?;
-        let client = Client::for_node(options.certificates(&checked)?);
-        // With `--id`, only the member list is missing.
-        if !options.names.cluster_assigns_id {
-            options.cluster_info = join::fetch_cluster_info(options, &client, &listener).await?;
-        }
+    if options.names.cluster_assigns_id {
+        options.names.resolved_join = join::address::resolved_join(options).await;
     }
-    let state = read_join_state(&options.data).ok().flatten();
-    options.names.created_cluster = state.is_some_and(|state| state.has_created(options.cluster));
-    let exit = join::moved::check(options, &listener).await?;
+    let exit = join::starting::run(options, &listener).await?;
     Ok(exit.map_or(ControlFlow::Continue(listener), ControlFlow::Break))
 }

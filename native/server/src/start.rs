@@ -197,12 +197,9 @@ impl RunningNode {
         tokio::spawn(warning::warn(options.clone(), inbox, state.settings).in_current_span());
         let hints = hints::lines(&options, &checked.urls[&options.id]);
         let (join_error_sender, join_error) = oneshot::channel();
-        let join_peers = Arc::clone(&peers);
-        let join_inbox = Arc::clone(&state.inbox);
+        let process = join::Process::new(options, &peers, &state.inbox);
         let run_join = |request| async move {
-            if let Err(err) =
-                join::join_cluster(options, &join_peers, join_inbox.progress(), request).await
-            {
+            if let Err(err) = process.join(request).await {
                 let _ = join_error_sender.send(err);
             }
         };
@@ -237,13 +234,13 @@ impl RunningNode {
         self.listen_urls[0].address
     }
 
-    /// See [`join::monitor::run`].
+    /// Returns once the process must restart, to join as a new node.
     pub(crate) fn monitor(
         &self,
         options: NodeOptions,
     ) -> impl Future<Output = Result<(), NodeError>> + use<> {
-        join::monitor::run(options, Arc::clone(&self.peers), Arc::clone(&self.inbox))
-            .instrument(self.span.clone())
+        let process = join::Process::new(options, &self.peers, &self.inbox);
+        process.monitor().instrument(self.span.clone())
     }
 
     /// Waits until the node stops on its own.

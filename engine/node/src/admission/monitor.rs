@@ -1,7 +1,7 @@
 //! How a running node learns that it was removed, is cut off, or is not where `--join` points.
 //!
 //! A leader does not notify a member that was offline, so the node polls. Every
-//! [`Monitor::INTERVAL`], the driver requests the status at [`Monitor::addresses`] and then at the
+//! [`Monitor::INTERVAL`], the lifecycle requests the status at [`Monitor::addresses`] and then at the
 //! [`referrals`](super::joining::referrals), and passes the responses to [`Monitor::on_round`].
 
 use super::exclusion::join_advice;
@@ -39,7 +39,7 @@ fn is_settled(local: &Status) -> bool {
 }
 
 impl Monitor {
-    /// How often the driver calls [`Self::addresses`].
+    /// How often the lifecycle calls [`Self::addresses`].
     pub const INTERVAL: Span = Span::millis(1_000);
 
     /// Selects the `--join` addresses and the other `known` ones to query, or skips the round.

@@ -47,11 +47,13 @@ pub enum StartPlan {
 }
 
 /// Why a process must not start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
     /// Neither the flags nor the directory identify a node.
+    #[error("neither the flags nor the data directory identify a node")]
     NoIdentity,
     /// The flags would use the directory for a second cluster.
+    #[error("the data directory belongs to an existing cluster, and cannot be used for another")]
     OtherCluster,
 }
 
@@ -62,11 +64,18 @@ impl StartFlags {
         self.rejoins() || self.mode == StartMode::Existing
     }
 
-    /// Whether the cluster assigns the node's ID, and a new one after a removal. The driver then
-    /// archives a removed node's data, and stores [`JoinState::after_removal`] before it plans.
+    /// Whether the cluster assigns the node's ID, and a new one after a removal.
     #[must_use]
     pub fn rejoins(&self) -> bool {
         matches!(self.mode, StartMode::Bootstrap | StartMode::Join) && self.id.is_none()
+    }
+
+    /// Whether the driver archives the data of a node that has lost its ID, and stores
+    /// [`JoinState::after_removal`], before it starts. Even a plain restart does if `is_forced`: files
+    /// have already moved, or the ID was lost to a copy.
+    #[must_use]
+    pub fn must_archive(&self, is_forced: bool) -> bool {
+        self.rejoins() || (self.allow_new_id() && is_forced)
     }
 
     /// Whether these flags would work with a new ID.

@@ -1,29 +1,9 @@
 //! `joining.json`: the [`JoinState`] of a node without `--id`.
 
 use raftwerk_channels::error::NodeError;
-use raftwerk_disk::identity::{JOINING_FILE, generate_id, read_json, write_json};
+use raftwerk_disk::identity::{JOINING_FILE, read_json, write_json};
 use raftwerk_node::admission::joining::JoinState;
-use raftwerk_wire::peer_url::PeerUrl;
 use std::path::Path;
-
-/// The state of a new node that advertises `url`.
-///
-/// Initial members get their IDs in the order of their tokens. So the number in a host name such as
-/// `node2` goes into the token's highest bits, which makes that node the second.
-pub fn for_url(url: &PeerUrl) -> Result<JoinState, NodeError> {
-    // A token has 53 bits.
-    const RANDOM_BITS: u32 = 53 - u8::BITS;
-    let mut state = JoinState {
-        token: generate_id()?,
-        ..JoinState::default()
-    };
-    let label = url.host().split('.').next().filter(|_| url.has_host_name());
-    let digits = label.and_then(|label| label.rsplit(|ch: char| !ch.is_ascii_digit()).next());
-    if let Some(number) = digits.and_then(|digits| digits.parse::<u8>().ok()) {
-        state.token = (u64::from(number) << RANDOM_BITS) | (state.token >> u8::BITS);
-    }
-    Ok(state)
-}
 
 /// Reads the join state, if the directory has one.
 ///
@@ -70,22 +50,4 @@ pub fn write(record: &JoinState, data: &Path) -> Result<(), NodeError> {
 #[must_use]
 pub fn has_been_member(data: &Path) -> bool {
     data.join("identity.json").exists() || matches!(read(data), Ok(Some(state)) if state.was_member)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tokens_follow_the_numbers_in_host_names() {
-        let token = |host: &str| {
-            let url = PeerUrl::parse(&format!("http://{host}:7878")).unwrap();
-            for_url(&url).unwrap().token
-        };
-        for pattern in ["node#", "node#.localhost", "k8s-#.rack7.internal"] {
-            let hosts = (0..20).map(|number| pattern.replace('#', &number.to_string()));
-            assert!(hosts.map(|host| token(&host)).is_sorted(), "{pattern}");
-        }
-        assert_ne!(token("node1"), token("node1"));
-    }
 }

@@ -5,11 +5,15 @@ use crate::admission::{BootstrapPlan, FormerMember};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The limit on a node's earlier IDs. The oldest is forgotten first.
 const MAX_EARLIER_IDS: usize = 1_024;
+
+/// A token is exact as a JSON number.
+const TOKEN_BITS: u32 = 53;
 
 /// The persistent join state of a node without `--id`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -40,6 +44,21 @@ pub struct JoinState {
 }
 
 impl JoinState {
+    /// The state of a new node that advertises `url`. `random` has at least [`TOKEN_BITS`] bits.
+    ///
+    /// Initial members get their IDs in the order of their tokens. So the number in a host name such as
+    /// `node2` goes into the token's highest bits, which makes that node the second.
+    pub(crate) fn new(url: &str, random: u64) -> JoinState {
+        let mut token = random % (1 << TOKEN_BITS);
+        if let Some(number) = number_in_host_name(url) {
+            token = (u64::from(number) << (TOKEN_BITS - u8::BITS)) | (token >> u8::BITS);
+        }
+        JoinState {
+            token,
+            ..JoinState::default()
+        }
+    }
+
     /// The state of the node that creates `cluster` with `--bootstrap`.
     #[must_use]
     pub fn first_node(cluster: ClusterId) -> JoinState {
@@ -128,6 +147,16 @@ impl JoinState {
     }
 }
 
+fn number_in_host_name(url: &str) -> Option<u8> {
+    let url = PeerUrl::parse(url).ok().filter(PeerUrl::has_host_name)?;
+    let label = url.host().split('.').next()?;
+    label
+        .rsplit(|ch: char| !ch.is_ascii_digit())
+        .next()?
+        .parse()
+        .ok()
+}
+
 /// The identity that a new node would otherwise get from flags.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Assignment {
@@ -171,5 +200,22 @@ impl Assignment {
                 .map(|member| (member.id, member.url.clone()))
                 .collect(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tokens_follow_the_numbers_in_host_names() {
+        let token =
+            |host: &str, random| JoinState::new(&format!("http://{host}:7878"), random).token;
+        for pattern in ["node#", "node#.localhost", "k8s-#.rack7.internal"] {
+            let host = |number: u64| pattern.replace('#', &number.to_string());
+            let tokens = (0..20).map(|number| token(&host(number), u64::MAX >> number));
+            assert!(tokens.is_sorted(), "{pattern}");
+        }
+        assert_ne!(token("node1", 1 << 20), token("node1", 2 << 20));
     }
 }

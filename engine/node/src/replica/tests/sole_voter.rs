@@ -6,7 +6,10 @@ use raftwerk_core::{AppendResult, Entry, HardState, Lane, Round, Standing};
 const CONTACT_TIME: Span = Span::millis(2_500);
 
 /// The last entry of the restarted replica.
-const LAST: LogId = LogId::new(2, 2);
+const LAST: LogId = LogId {
+    term: Term(2),
+    index: Index(2),
+};
 
 /// A replica of these voters that has just restarted in term 2.
 fn restarted(voters: &[u64], lease_reads: bool, newer_log: Option<LogId>) -> Harness {

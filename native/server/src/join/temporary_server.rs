@@ -1,28 +1,24 @@
-//! Discovery among nodes that have no ID yet: the temporary server they run, and how they poll
-//! others.
+//! The server of a process that runs no node yet.
 //!
-//! Such a node responds with 503 and its state in a header, so one request distinguishes it from a
-//! member.
+//! A node without an ID responds with 503 and its state in a header, so one request distinguishes it
+//! from a member.
 
 use crate::options::{NodeOptions, ValidOptions};
 use crate::start::open_for_probes;
 use axum::Router;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method};
+use axum::http::HeaderMap;
 use axum::response::AppendHeaders;
 use axum::routing::get;
-use futures_util::future::join_all;
 use raftwerk_channels::error::NodeError;
-use raftwerk_net::client::Client;
 use raftwerk_net::listener;
 use raftwerk_net::listener::{Listener, ListenerPolicy};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::request_body;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Tls;
-use raftwerk_node::admission::joining::{Discovery, DiscoveryRound, Referral};
+use raftwerk_node::admission::joining::Discovery;
 use raftwerk_peers::introduction;
-use raftwerk_peers::seeds::{self, Seed, read_status};
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
 use std::net::TcpListener;
@@ -34,12 +30,12 @@ use tokio::time::timeout;
 use tracing::Span;
 
 /// The response header in which a node without an ID describes itself to other such nodes.
-const HEADER: &str = "raftwerk-newcomer";
+pub const HEADER: &str = "raftwerk-newcomer";
 
 /// How long open connections may delay the node's start.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Loads the certificates for `--listen` and opens the probe listeners, for [`serve`]. `span`
+/// Loads the certificates and opens the probe listeners, for [`serve`]. `span`
 /// names the node in the log.
 pub fn open(
     span: &Span,
@@ -53,8 +49,7 @@ pub fn open(
         span.in_scope(|| tls.watch_files());
     }
     let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
-    // The certificates may be needed only for other listeners, while `--listen` is plaintext.
-    Ok((tls.filter(|_| options.listen_tls), probes))
+    Ok((tls, probes))
 }
 
 /// Runs a temporary HTTP server while `search` looks for a cluster, and returns the result of
@@ -66,21 +61,21 @@ pub async fn serve<T>(
     socket: &TcpListener,
     tls: Option<Arc<Tls>>,
     probes: Vec<Listener>,
-    state: Option<watch::Sender<Discovery>>,
+    state: watch::Sender<Option<Discovery>>,
     search: impl Future<Output = T>,
 ) -> io::Result<T> {
     socket.set_nonblocking(true)?;
     let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
     let respond = move |headers: HeaderMap, body: Body| async move {
         request_body::discard(body).await;
-        if let (Some(state), Some(theirs)) = (&state, introduction::read(&headers)) {
-            state.send_modify(|discovery| discovery.on_introduction(theirs));
-        }
-        let header = state.map(|state| {
-            (
-                HEADER,
-                serde_json::json!(state.borrow().published_state()).to_string(),
-            )
+        let mut header = None;
+        state.send_modify(|state| {
+            let Some(discovery) = state else { return };
+            if let Some(theirs) = introduction::read(&headers) {
+                discovery.on_introduction(theirs);
+            }
+            let json = serde_json::json!(discovery.published_state());
+            header = Some((HEADER, json.to_string()));
         });
         let message = "this node has not joined a cluster yet; see its log for the reason";
         (
@@ -124,82 +119,6 @@ pub async fn serve<T>(
     Ok(result)
 }
 
-/// The responses in one round.
-pub struct Survey {
-    pub round: DiscoveryRound,
-    /// The address of each of the round's members, in the same order.
-    pub seeds: Vec<Seed>,
-}
-
-impl Survey {
-    /// Queries the referrals, and appends the responses that are from the expected clusters.
-    pub async fn follow(
-        &mut self,
-        options: &NodeOptions,
-        client: &Client,
-        referrals: Vec<Referral>,
-    ) {
-        let urls = Vec::from_iter(referrals.iter().map(|referral| referral.url.clone()));
-        let found = survey(options, client, &urls).await;
-        for (seed, status) in found.seeds.into_iter().zip(found.round.members) {
-            if referrals
-                .iter()
-                .any(|referral| referral.cluster == status.cluster)
-            {
-                self.seeds.push(seed);
-                self.round.members.push(status);
-            }
-        }
-    }
-}
-
-/// Queries all `urls` concurrently, and sorts them into cluster members, nodes that have no ID yet,
-/// and unreachable addresses.
-pub async fn survey(options: &NodeOptions, client: &Client, urls: &[String]) -> Survey {
-    let (seeds, unreachable) = seeds::resolve(urls, options.listen_tls).await;
-    let mut survey = DiscoveryRound {
-        unreachable,
-        ..DiscoveryRound::default()
-    };
-    let mut members = Vec::new();
-    let requests = seeds
-        .iter()
-        .map(|seed| seed.request(client, Method::GET, "/v1/cluster", &[]));
-    let is_same_family = |seed: &Seed| seed.address.is_ipv4() == options.listen.is_ipv4();
-    for (seed, response) in seeds.iter().zip(join_all(requests).await) {
-        // Only a node that has no ID yet sends this header.
-        let header = response
-            .as_ref()
-            .ok()
-            .and_then(|response| response.headers.get(HEADER));
-        if let Some(unassigned) =
-            header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
-        {
-            survey.unassigned.push(unassigned);
-            continue;
-        }
-        // A host name may resolve to both an IPv4 and an IPv6 address for each node, although the
-        // nodes listen on only one. Assume that they use the same family as this node, and do not
-        // report an address of the other family as unreachable.
-        let is_duplicate = !is_same_family(seed)
-            && seeds
-                .iter()
-                .any(|other| other.url == seed.url && is_same_family(other));
-        match response.and_then(|response| read_status(&response)) {
-            Ok(status) => {
-                survey.members.push(status);
-                members.push(seed.clone());
-            }
-            Err(_) if is_duplicate => {}
-            Err(err) => survey.unreachable.push(format!("{seed}: {err}")),
-        }
-    }
-    Survey {
-        round: survey,
-        seeds: members,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -214,7 +133,7 @@ mod tests {
         let state = watch::Sender::default();
         let stream = TcpStream::connect(socket.local_addr().unwrap()).await;
         let search = client(BufReader::new(stream.unwrap()));
-        serve(&socket, None, Vec::new(), Some(state), search)
+        serve(&socket, None, Vec::new(), state, search)
             .await
             .unwrap()
     }

@@ -1,0 +1,158 @@
+//! The order, timers and retries with which a node starts, joins, moves and rejoins.
+//!
+//! ```text
+//! start:    plan --+-- new, --bootstrap ----> store the assignment -----------+
+//!                  +-- new, no --id --------> discover a cluster, get an ID --+--> run the node
+//!                  +-- new, --id, --join ---> fetch the members --------------+
+//!                  +-- has run before ------> look for its original, if moved +--> or exit, or rejoin
+//!
+//! running:  join      ask to be added until it is a member
+//!           monitor   poll until it learns that it was removed or is a copy ------> or exit, or rejoin
+//!
+//! rejoin:   restart, archive the data, and start as a new node of the same cluster
+//! ```
+//!
+//! Each of the three is an `async fn`, which the compiler turns into a state machine. It has no
+//! runtime, clock or randomness: every effect is a call to a trait of [`driver`]. The server
+//! implements those with sockets and files, and the lab with delays and losses.
+
+mod discover;
+pub mod driver;
+mod join;
+mod monitor;
+mod start;
+
+pub use start::{Start, Stored};
+
+use super::joining::{Referral, is_committed};
+use super::{Applicant, Monitor, StartFlags};
+use driver::{Directory, Network, Survey};
+use raftwerk_core::{ClusterId, Span};
+use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::NodeId;
+
+/// How long a new node waits for its cluster to respond.
+pub const JOIN_TIMEOUT: Span = Span::millis(60_000);
+
+/// The delay between the rounds of a join or of a search for the original.
+const RETRY_DELAY: Span = Span::millis(500);
+
+/// A process's flags, as far as they concern its place in a cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Lifecycle {
+    /// The flags that determine its identity.
+    pub flags: StartFlags,
+    /// The cluster assigns its ID. That may hold without `--join`, for a node that resumes a join.
+    pub cluster_assigns_id: bool,
+    /// `--data`, for messages.
+    pub data: String,
+    /// The URL that it advertises.
+    pub url: String,
+    /// `--join`.
+    pub join: Vec<String>,
+    /// The same with IP addresses, which members advertise by default.
+    pub resolved_join: Vec<String>,
+    /// `--expect`.
+    pub expect: Option<u8>,
+    /// See [`stands_by`](super::joining::stands_by).
+    pub stands_by: bool,
+}
+
+/// Why the process must exit.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Exit {
+    /// Its flags do not fit the cluster.
+    #[error("{0}")]
+    Flags(String),
+    /// The cluster has not responded in time. A later start may succeed.
+    #[error("{0}")]
+    Timeout(String),
+    /// Its data directory can no longer be a member's.
+    #[error("{0}")]
+    Data(String),
+    /// Its data directory is a copy.
+    #[error("{0}")]
+    Copy(String),
+}
+
+impl Lifecycle {
+    fn applicant(&self, id: NodeId) -> Applicant {
+        Applicant {
+            id,
+            has_assigned_id: self.cluster_assigns_id,
+            has_expect: self.expect.is_some(),
+        }
+    }
+
+    /// Whether a rejected copy waits for a leader and rejoins, instead of exiting.
+    fn rejoins_as_copy(&self, is_at_original_address: bool) -> bool {
+        self.flags.allow_new_id() && is_at_original_address
+    }
+
+    fn describe_copy(&self, (id, cluster): (NodeId, ClusterId)) -> String {
+        format!(
+            "{}: this data directory was copied, and another copy has run as node {id} of cluster \
+             {cluster}, so this one cannot use that ID",
+            self.data
+        )
+    }
+
+    fn exit_as_copy(&self, identity: (NodeId, ClusterId), dir: &impl Directory) -> Exit {
+        let mut members = dir.stored_urls().join(",");
+        if members.is_empty() {
+            members = "MEMBER_URL".to_string();
+        }
+        Exit::Copy(format!(
+            "{}. To add this node to the cluster, {}",
+            self.describe_copy(identity),
+            self.flags.replacement_advice(&members)
+        ))
+    }
+}
+
+/// Queries the referrals, and appends the responses that are from the expected clusters.
+async fn follow<N: Network>(network: &N, survey: &mut Survey<N::Address>, referrals: &[Referral]) {
+    let urls = Vec::from_iter(referrals.iter().map(|referral| referral.url.clone()));
+    let found = network.survey(&urls).await;
+    for (address, status) in found.addresses.into_iter().zip(found.round.members) {
+        if referrals
+            .iter()
+            .any(|referral| referral.cluster == status.cluster)
+        {
+            survey.addresses.push(address);
+            survey.round.members.push(status);
+        }
+    }
+}
+
+/// Whether `leader` still has a quorum, and has committed a removal. Its status `before` shows the
+/// removal but not the index of that entry, so the whole log as of `before` must be committed.
+async fn is_removal_committed<N: Network>(
+    network: &N,
+    leader: &N::Address,
+    before: &Status,
+) -> bool {
+    if !network.is_ready(leader).await {
+        return false;
+    }
+    // Under load, the commit index always trails the last index. So give the leader time to commit,
+    // and compare its new commit index with the earlier last index.
+    network.sleep(Span(Monitor::INTERVAL.0 / 4)).await;
+    let now = network.status(leader).await;
+    now.is_ok_and(|now| is_committed(before, &now))
+}
+
+/// Stores where to rejoin, and makes the next start archive the data.
+fn prepare_rejoin<D: Directory>(
+    dir: &D,
+    known: Vec<String>,
+    leader: Status,
+) -> Result<(), D::Error> {
+    let mut state = dir.join_state()?.unwrap_or_default();
+    state.remember(known);
+    state.remember(Vec::from_iter(
+        leader.members.into_iter().map(|member| member.url),
+    ));
+    dir.store_join_state(&state)?;
+    dir.schedule_archive()
+}
