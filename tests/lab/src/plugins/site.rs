@@ -2,17 +2,20 @@
 //!
 //! The world numbers its machines by node ID and holds one cluster, so it cannot run a copied
 //! directory or a second cluster. A site therefore drives its own nodes. It stands in for the
-//! server's sockets, files and timers, and takes its decisions from `raftwerk_node::admission`.
-//! Requests, handshakes and disk writes are instant, and logs are never compacted.
+//! server's sockets, files and timers, and runs the server's `Lifecycle` on them. Its requests are
+//! delayed or lost. Handshakes and disk writes are instant, and logs are never compacted.
 //!
 //! | file         | content                                                   |
 //! |--------------|-----------------------------------------------------------|
-//! | `host`       | a command, a data directory, and the start of a process   |
+//! | `host`       | a command, a data directory and a process                 |
+//! | `process`    | runs a process's lifecycle                                |
+//! | `requests`   | the lifecycle's requests to other hosts                   |
+//! | `names`      | host names, and the cache of their lookups                |
 //! | `server`     | the event loop of a running node                          |
 //! | `links`      | connections and handshakes                                |
-//! | `polling`    | requests to join, and to find members or learn of removal |
 //! | `operations` | what the operator does                                    |
 //! | `neighbors`  | legitimate second clusters, restores and recoveries       |
+//! | `rollback`   | old disk images                                           |
 //! | `turnover`   | enough members come and go to fill the nodes' tables      |
 //! | `modes`      | `--expect` and `--initial-cluster`                        |
 //! | `properties` | what must hold meanwhile                                  |
@@ -20,22 +23,28 @@
 mod host;
 mod links;
 mod modes;
+mod names;
 mod neighbors;
 mod operations;
-mod polling;
+mod process;
 mod properties;
+mod requests;
+mod rollback;
 mod server;
 mod turnover;
 
 use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
 use host::Host;
 use modes::Mode;
+use names::Naming;
 use raftwerk_core::{ClusterId, Span, Term, Time};
 use raftwerk_sim::Stream;
 use raftwerk_wire::ids::NodeId;
 use server::Server;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::rc::Rc;
 
 /// Each process runs once per step, so this is also the longest message delay.
 const STEP: Span = Span::millis(50);
@@ -65,6 +74,7 @@ impl Plugin for SiteOperator {
             return Ok(());
         };
         let mut site = Site::new(rng);
+        site.cell = Some(Rc::new(RefCell::new(Site::new(rng))));
         let result = site.operate();
         for (name, count) in site.counters.iter() {
             cx.count(name, count);
@@ -75,7 +85,16 @@ impl Plugin for SiteOperator {
 
 struct Site {
     now: Time,
+    /// Holds the site while a lifecycle runs, and otherwise a placeholder: see `process`.
+    cell: Option<Rc<RefCell<Site>>>,
     mode: Mode,
+    naming: Naming,
+    /// The current IP address of each name that has changed it.
+    ips: BTreeMap<String, u64>,
+    /// Whether requests get lost.
+    is_lossy: bool,
+    /// Whether the operator takes disk images.
+    keeps_images: bool,
     /// The cluster's hosts, followed by the neighbors, and those of copies and trial clusters.
     hosts: Vec<Host>,
     /// The number of the cluster's hosts.
@@ -112,10 +131,6 @@ fn unix_seconds(now: Time) -> u64 {
     now.0 / 1_000_000
 }
 
-fn url(port: usize) -> String {
-    format!("http://127.0.0.1:{}", 7_000 + port)
-}
-
 impl Site {
     fn new(mut rng: Stream) -> Site {
         let (mode, size) = match rng.below(12) {
@@ -126,12 +141,21 @@ impl Site {
                 [1, 3, 3, 4, 5, 5, 5, 5][rng.below(8) as usize],
             ),
         };
-        let mut hosts =
-            Vec::from_iter((0..size).map(|port| Host::new(url(port), mode.command(port, size))));
+        let naming = match rng.below(4) {
+            0 => Naming::Names,
+            _ => Naming::Addresses,
+        };
+        let host = |port| Host::new(naming.url(port), mode.command(port, size, naming));
+        let mut hosts = Vec::from_iter((0..size).map(host));
         hosts.resize_with(size + NEIGHBORS, Host::default);
         Site {
             now: Time(0),
+            cell: None,
             mode,
+            naming,
+            ips: BTreeMap::new(),
+            is_lossy: rng.below(2) == 0,
+            keeps_images: mode == Mode::Bootstrap && size > 1 && rng.below(3) == 0,
             hosts,
             size,
             keeps_size: rng.below(8) == 0,
@@ -163,6 +187,9 @@ impl Site {
                 self.run_host(index)?;
             }
             self.reclaim_addresses();
+            if self.keeps_images {
+                self.take_images();
+            }
         }
         Ok(())
     }
@@ -187,13 +214,6 @@ impl Site {
     /// The hosts of copies and trial clusters.
     fn extras(&self) -> Range<usize> {
         self.neighbors().end..self.hosts.len()
-    }
-
-    /// The host that responds at `url`.
-    fn host_at(&self, url: &str) -> Option<usize> {
-        self.hosts
-            .iter()
-            .position(|host| host.is_responsive() && host.url == url)
     }
 
     /// The node on a host, unless it is paused.

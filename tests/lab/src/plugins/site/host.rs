@@ -1,23 +1,20 @@
-//! A host's command and data directory, and its process until that runs a node.
+//! A host's command, data directory and process.
 
+use super::Site;
 use super::modes::{self, Mode};
+use super::names::{Lookups, Naming};
+use super::process::Task;
 use super::server::Server;
-use super::{Site, url};
 use crate::runner::CheckError;
-use raftwerk_core::{ClusterId, Durable, Span, Time};
-use raftwerk_node::admission::joining::{
-    Assignment, Discovery, DiscoveryRound, JoinDecision, JoinState, check_id, is_committed,
-};
+use raftwerk_core::{ClusterId, Durable, Time};
+use raftwerk_node::admission::joining::{Assignment, Discovery, JoinState};
 use raftwerk_node::admission::{
-    CLUSTER_NOT_FOUND, Exclusion, Locations, MoveCheck, MoveVerdict, PeerDiskIds, REMOVED,
-    StartFlags, StartMode, StartPlan, UsedIds, Verdicts, dated_cluster_id, initial_log,
+    CLUSTER_NOT_FOUND, Exclusion, Locations, PeerDiskIds, StartFlags, StartMode, UsedIds, Verdicts,
+    initial_log,
 };
 use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 use std::fmt;
-
-const ROUND_INTERVAL: Span = Span::millis(200);
-const RESERVATION_TIMEOUT: Span = Span::millis(2_000);
 
 /// The flags of `raftwerk node`.
 #[derive(Clone, Debug, Default)]
@@ -82,7 +79,7 @@ pub struct Directory {
     pub disk: u64,
     pub initial_members: Vec<NodeId>,
     pub log: Durable,
-    pub join_state: JoinState,
+    pub join_state: Option<JoinState>,
     pub addresses: BTreeMap<NodeId, String>,
     pub locations: Locations,
     pub peer_disks: PeerDiskIds,
@@ -90,6 +87,7 @@ pub struct Directory {
     pub reporters: Vec<NodeId>,
     pub verdicts: Verdicts,
     pub is_removed: bool,
+    pub is_archive_scheduled: bool,
 }
 
 impl Directory {
@@ -97,14 +95,18 @@ impl Directory {
         self.addresses.values().cloned().collect()
     }
 
-    fn archive(&mut self, token: u64) {
+    pub fn archive(&mut self, token: u64) {
         let cluster = self.identity.map(|(_, cluster)| cluster.to_string());
         let peers = self.stored_urls();
         let archived = std::mem::take(self);
-        self.join_state = archived.join_state.after_removal(token, cluster, peers);
+        let mut state = archived
+            .join_state
+            .unwrap_or_default()
+            .after_removal(token, cluster, peers);
         if let Some((id, _)) = archived.identity {
-            self.join_state.own_addresses = archived.locations.into_own_addresses(id);
+            state.own_addresses = archived.locations.into_own_addresses(id);
         }
+        self.join_state = Some(state);
     }
 
     pub fn initialize(&mut self, assignment: Assignment, disk: u64) {
@@ -118,21 +120,11 @@ impl Directory {
     }
 }
 
-/// The state of a process that has no node ID.
-pub struct Search {
-    pub discovery: Discovery,
-    /// Identifies its latest request for an ID.
-    pub request: u64,
-    pub next_round: Time,
-}
-
 #[derive(Default)]
 pub enum Process {
     #[default]
     Down,
     Starting,
-    Discovering(Box<Search>),
-    CheckingMove(MoveCheck),
     Running(Box<Server>),
 }
 
@@ -145,8 +137,13 @@ pub struct Host {
     /// A running node holds the directory instead.
     pub stored: Directory,
     pub process: Process,
+    /// The process's lifecycle, once it has begun.
+    pub task: Option<Task>,
+    /// What the process shows to others while it has no node ID.
+    pub discovery: Option<Discovery>,
+    pub lookups: Lookups,
     pub paused_at: Option<Time>,
-    /// Why the process has exited, or has no ID.
+    /// Why the process has exited, or the last line that its lifecycle has logged.
     pub message: Option<String>,
     /// The first cluster of the current disk. Only the checks know this.
     pub cluster: Option<ClusterId>,
@@ -156,6 +153,8 @@ pub struct Host {
     pub last_url: Option<String>,
     /// A neighbor gets writes until it has acknowledged one.
     pub awaits_write: bool,
+    /// Its directory at earlier moments.
+    pub images: Vec<Directory>,
 }
 
 impl Host {
@@ -167,8 +166,8 @@ impl Host {
         }
     }
 
-    pub fn as_in_readme(port: usize) -> Host {
-        Host::new(url(port), Mode::Bootstrap.command(port, 1))
+    pub fn as_in_readme(port: usize, naming: Naming) -> Host {
+        Host::new(naming.url(port), Mode::Bootstrap.command(port, 1, naming))
     }
 
     pub fn is_responsive(&self) -> bool {
@@ -193,7 +192,17 @@ impl Host {
         self.server().map_or(&self.stored, |server| &server.dir)
     }
 
+    pub fn directory_mut(&mut self) -> &mut Directory {
+        match &mut self.process {
+            Process::Running(server) => &mut server.dir,
+            _ => &mut self.stored,
+        }
+    }
+
     pub fn stop(&mut self) {
+        self.task = None;
+        self.discovery = None;
+        self.lookups.clear();
         self.paused_at = None;
         self.message = None;
         if let Process::Running(server) = std::mem::take(&mut self.process) {
@@ -211,7 +220,7 @@ impl Host {
     pub fn advice(&self, now: Time) -> Option<Advice> {
         let server = match &self.process {
             Process::Running(server) => server,
-            Process::Discovering(_) if self.message.is_some() => return Some(Advice::Join),
+            _ if self.discovery.is_some() && self.message.is_some() => return Some(Advice::Join),
             _ => return None,
         };
         if let Some(Exclusion::Yielded { rival, .. }) = server.exclusion() {
@@ -221,16 +230,11 @@ impl Host {
             .node
             .admission()
             .problem(now, server.hello.node)
-            .or(server.polling.problem.clone())?;
+            .or(server.problem.clone())?;
         Some(match problem.kind.as_str() {
             CLUSTER_NOT_FOUND => Advice::Join,
             _ => Advice::ChooseCluster,
         })
-    }
-
-    fn exit(&mut self, message: String) -> Process {
-        self.message = Some(message);
-        Process::Down
     }
 }
 
@@ -253,180 +257,17 @@ impl fmt::Display for Host {
 }
 
 impl Site {
-    /// Runs one step of a process. Meanwhile its own address does not respond.
+    /// Runs one step of a process. While its node runs, its own address does not respond.
     pub(super) fn run_host(&mut self, index: usize) -> Result<(), CheckError> {
         if !self.hosts[index].is_responsive() {
             return Ok(());
         }
-        self.hosts[index].process = match std::mem::take(&mut self.hosts[index].process) {
-            Process::Down => Process::Down,
-            Process::Starting => self.start_process(index),
-            Process::Discovering(search) => self.discover(index, search),
-            Process::CheckingMove(check) => self.check_move(index, check),
-            Process::Running(mut server) => {
-                server.run(self);
-                if server.must_restart {
-                    self.hosts[index].stored = server.dir;
-                    Process::Starting
-                } else {
-                    Process::Running(server)
-                }
-            }
-        };
+        let mut process = std::mem::take(&mut self.hosts[index].process);
+        if let Process::Running(server) = &mut process {
+            server.run(self);
+        }
+        self.hosts[index].process = process;
+        self.poll_lifecycle(index);
         self.check_host(index)
-    }
-
-    fn start_process(&mut self, index: usize) -> Process {
-        let host = &mut self.hosts[index];
-        let flags = host.command.flags();
-        let dir = &mut host.stored;
-        if flags.rejoins() && dir.is_removed {
-            dir.archive(self.rng.bits());
-            host.is_copy = false;
-            self.counters.add("site.rejoins", 1);
-        }
-        if dir.join_state.token == 0 {
-            dir.join_state.token = self.rng.bits();
-        }
-        match (
-            flags.plan(dir.identity, &dir.join_state),
-            dir.join_state.assignment.clone(),
-        ) {
-            (Err(err), _) => host.exit(format!("{err:?}")),
-            (Ok(StartPlan::Create), _) => {
-                let cluster = dated_cluster_id(self.now.0 / 1_000, self.rng.bits());
-                dir.join_state = JoinState::first_node(cluster);
-                Process::Starting
-            }
-            (Ok(StartPlan::Discover), Some(assignment)) => {
-                dir.initialize(assignment, self.rng.bits());
-                Process::Running(Server::boot(self, index))
-            }
-            (Ok(StartPlan::Discover), None) => Process::Discovering(Box::new(Search {
-                discovery: Discovery {
-                    state: dir.join_state.clone(),
-                    url: host.url.clone(),
-                    join: host.command.join(),
-                    expect: host.command.expect(),
-                    ..Discovery::default()
-                },
-                request: 0,
-                next_round: self.now,
-            })),
-            (Ok(StartPlan::Run(id, _)), _) if dir.identity.is_none() => {
-                self.start_with_id(index, id)
-            }
-            (Ok(StartPlan::Run(..)), _)
-                if dir.locations.is_copy && !dir.locations.is_original_address(&host.url) =>
-            {
-                self.counters.add("site.copies_stopped", 1);
-                host.exit("it is a copy".to_string())
-            }
-            (Ok(StartPlan::Run(id, cluster)), _) => {
-                let peers = dir.stored_urls();
-                match MoveCheck::new(self.now, (id, cluster), &host.url, &dir.locations, peers) {
-                    Some(check) => self.check_move(index, check),
-                    None => Process::Running(Server::boot(self, index)),
-                }
-            }
-        }
-    }
-
-    /// The first start of a node with `--id`.
-    fn start_with_id(&mut self, index: usize, id: NodeId) -> Process {
-        let join = self.hosts[index].command.join();
-        let response = self.survey(&join).pop();
-        let host = &mut self.hosts[index];
-        let assignment = match response {
-            None if join.is_empty() => modes::initial_assignment(id),
-            None => return Process::Starting,
-            Some(status) => match check_id(id, &host.url, &status) {
-                Ok(()) => Assignment::new(id, &status),
-                Err(err) => return host.exit(err.to_string()),
-            },
-        };
-        host.stored.initialize(assignment, self.rng.bits());
-        Process::Running(Server::boot(self, index))
-    }
-
-    fn check_move(&mut self, index: usize, mut check: MoveCheck) -> Process {
-        let responses = self.survey(&check.addresses);
-        match check.on_round(self.now, &responses) {
-            MoveVerdict::Removed(at) if is_committed(&responses[at], &responses[at]) => {
-                let host = &mut self.hosts[index];
-                if !host.command.flags().rejoins() {
-                    return host.exit(REMOVED.to_string());
-                }
-                let members = responses[at]
-                    .members
-                    .iter()
-                    .map(|member| member.url.clone());
-                host.stored
-                    .join_state
-                    .remember(members.chain(check.addresses).collect());
-                host.stored.is_removed = true;
-                Process::Starting
-            }
-            MoveVerdict::Wait | MoveVerdict::Removed(_) => Process::CheckingMove(check),
-            MoveVerdict::Moved => {
-                self.counters.add("site.moves", 1);
-                Process::Running(Server::boot(self, index))
-            }
-            MoveVerdict::Copy => {
-                self.hosts[index].stored.locations.is_copy = true;
-                Process::Starting
-            }
-        }
-    }
-
-    fn discover(&mut self, index: usize, mut search: Box<Search>) -> Process {
-        if search.discovery.state.assignment.is_some() {
-            self.hosts[index].stored.join_state = search.discovery.state;
-            return Process::Starting;
-        }
-        if self.now < search.next_round {
-            return Process::Discovering(search);
-        }
-        search.next_round = self.now + ROUND_INTERVAL;
-        let discovery = &mut search.discovery;
-        let (mut hosts, members): (Vec<_>, _) = self.responses(&discovery.addresses()).unzip();
-        let mut round = DiscoveryRound {
-            members,
-            ..DiscoveryRound::default()
-        };
-        for url in discovery.join.iter().filter(|url| **url != discovery.url) {
-            match self.host_at(url).map(|host| &self.hosts[host].process) {
-                Some(Process::Running(_)) => {}
-                Some(Process::Discovering(other)) => {
-                    round.unassigned.push(other.discovery.published_state())
-                }
-                _ => round.unreachable.push(url.clone()),
-            }
-        }
-        for (host, status) in self.follow(&discovery.referrals(&round)) {
-            hosts.push(host);
-            round.members.push(status);
-        }
-        self.hosts[index].message = None;
-        match discovery.decide(&round, ClusterId(self.rng.bits().into())) {
-            JoinDecision::Wait(reason) => self.hosts[index].message = Some(reason),
-            JoinDecision::Start(assignment) => discovery.state.assignment = Some(assignment),
-            JoinDecision::Refuse(reason) => return self.hosts[index].exit(reason.to_string()),
-            JoinDecision::Plan(plan, _) => {
-                discovery.state.plan = plan;
-                self.hosts[index].stored.join_state = discovery.state.clone();
-            }
-            JoinDecision::RequestId(candidates) => {
-                let leader = candidates
-                    .iter()
-                    .find_map(|at| self.leader_through(hosts[*at]));
-                if let Some(leader) = leader.and_then(|host| self.hosts[host].server_mut()) {
-                    search.request = self.rng.bits();
-                    search.next_round = self.now + RESERVATION_TIMEOUT;
-                    leader.reserve_id(self.now, index, search.request);
-                }
-            }
-        }
-        Process::Discovering(search)
     }
 }

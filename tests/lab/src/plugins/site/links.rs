@@ -1,13 +1,12 @@
 //! Connections between nodes, in place of `raftwerk_peers`. Each carries messages one way.
 
-use super::host::Process;
 use super::server::{Caller, ProcessId, Server};
-use super::{Site, unix_seconds};
+use super::{STEP, Site, unix_seconds};
 use raftwerk_core::{Span, Time};
 use raftwerk_node::ReplicaInput;
 use raftwerk_node::admission::{
-    Dialer, DuplicateCheck, HandshakeError, Introduction, Meeting, OtherProcess, PeerAddress,
-    Rejection, Side, check_handshake, check_process,
+    Dialer, DuplicateCheck, HandshakeError, Introduction, Meeting, OtherProcess, PROBE_INTERVAL,
+    PeerAddress, Rejection, Side, candidate_addresses, check_handshake, check_process,
 };
 use raftwerk_node::node::Input;
 use raftwerk_wire::frame::PeerHello;
@@ -20,6 +19,9 @@ const BACKOFF: Span = Span::millis(100);
 const PONG_TIMEOUT: Span = Span::millis(500);
 const PING_LIFETIME: Span = Span::millis(1_000);
 const SILENCE_TIMEOUT: Span = Span::millis(2_000);
+
+/// The server's interval grows from 250 ms to 10 s.
+const SEARCH_INTERVAL: Span = Span::millis(2_000);
 
 struct Outgoing {
     address: PeerAddress,
@@ -95,7 +97,7 @@ impl Server {
         {
             let url = link.address.published().to_string();
             if peers.is_empty() {
-                self.polling.known.peers.push(url);
+                self.known.peers.push(url);
             } else {
                 self.dir.locations.on_peer_dropped(
                     self.node.admission(),
@@ -132,6 +134,56 @@ impl Server {
             leads: self.leads(),
             has_seen_leader: self.has_seen_leader,
             commit: self.view().commit(),
+        }
+    }
+
+    pub fn known_addresses(&self, now: Time) -> Vec<String> {
+        let mut known = self.known.clone();
+        known
+            .peers
+            .extend(self.links.ids().filter_map(|peer| self.links.url(peer)));
+        known.former = self.dir.locations.former_urls(unix_seconds(now));
+        known.all(&self.hello.url)
+    }
+
+    /// Probes the addresses of former members, and asks for those of unreachable ones.
+    pub fn look_for_peers(&mut self, site: &mut Site) {
+        let uptime = site.now.since(self.started_at + STEP);
+        if uptime.0.is_multiple_of(PROBE_INTERVAL.0) {
+            for (url, introduction) in self.dialer().probes(unix_seconds(site.now)) {
+                if let Some(host) = site.host_at(self.id.host, &url) {
+                    self.introduce(site, host, &introduction);
+                }
+            }
+        }
+        if uptime.0.is_multiple_of(SEARCH_INTERVAL.0) {
+            self.search_members(site);
+        }
+    }
+
+    fn search_members(&mut self, site: &mut Site) {
+        let id = self.hello.node;
+        let mut unreachable = self
+            .members
+            .clone()
+            .unwrap_or_else(|| self.links.ids().chain([id]).collect());
+        let is_member = unreachable.remove(&id);
+        unreachable.retain(|peer| self.links.connection(*peer).is_none());
+        if !is_member || unreachable.is_empty() {
+            return;
+        }
+        for asked in self.known_addresses(site.now) {
+            let host = site.host_at(self.id.host, &asked);
+            let server = host.and_then(|host| site.server(host));
+            let Some(server) = server.filter(|server| server.hello.cluster == self.hello.cluster)
+            else {
+                continue;
+            };
+            for (peer, url) in candidate_addresses(&asked, &server.status(), &unreachable) {
+                if let Some(address) = self.add_peer(peer, &url.to_string()) {
+                    address.add_candidate(&url);
+                }
+            }
         }
     }
 
@@ -190,7 +242,7 @@ impl Server {
         link.last_tried = Some(url.clone());
         link.next_attempt = now + BACKOFF;
         let text = url.to_string();
-        let host = site.host_at(&text)?;
+        let host = site.host_at(self.id.host, &text)?;
         let introduction = self.dialer().introduce(peer, &text);
         let acceptor = self.introduce(site, host, &introduction)?;
         let acceptor_id = acceptor.id;
@@ -231,7 +283,6 @@ impl Server {
                     .on_rejected(now, err.rejection())
                 {
                     self.dir.locations.is_copy = true;
-                    self.must_restart = true;
                 }
             })?;
         let needed = acceptor.needed_nodes();
@@ -303,8 +354,8 @@ impl Server {
         request: &Introduction,
     ) -> Option<&'a mut Server> {
         let now = site.now;
-        if let Process::Discovering(search) = &mut site.hosts[host].process {
-            search.discovery.on_introduction(request.clone());
+        if let Some(discovery) = &mut site.hosts[host].discovery {
+            discovery.on_introduction(request.clone());
         }
         let acceptor = site.hosts[host].server_mut()?;
         if request.concerns_rival(&acceptor.hello) {
@@ -322,7 +373,7 @@ impl Server {
                 .node
                 .handle(now, Input::DataLossReported(request.node, request.leads));
         } else if request.invites(&acceptor.hello) {
-            acceptor.polling.known.prober = Some(request.url.clone());
+            acceptor.known.prober = Some(request.url.clone());
         }
         Some(acceptor)
     }

@@ -1,9 +1,10 @@
 //! Clusters that start with `--expect` or `--initial-cluster`.
 
+use super::Site;
 use super::host::{Command, Host};
+use super::names::Naming;
 use super::operations::{ONLY_OUTAGES, ONLY_OUTAGES_AND_DISKS};
 use super::server::{Caller, Server};
-use super::{Site, url};
 use crate::runner::CheckError;
 use raftwerk_core::{ClusterId, Span};
 use raftwerk_node::admission::joining::Assignment;
@@ -32,7 +33,8 @@ pub enum Mode {
 
 impl Mode {
     /// The usual command of one of `size` hosts.
-    pub fn command(self, port: usize, size: usize) -> Command {
+    pub fn command(self, port: usize, size: usize, naming: Naming) -> Command {
+        let url = |port| naming.url(port);
         match self {
             Mode::Bootstrap if port == 0 => Command::Bootstrap,
             Mode::Bootstrap => Command::Join(url(0)),
@@ -44,14 +46,14 @@ impl Mode {
 }
 
 /// What `--initial-cluster` tells node `id`.
-pub fn initial_assignment(id: NodeId) -> Assignment {
+pub fn initial_assignment(id: NodeId, naming: Naming) -> Assignment {
     let ids = (1..=INITIAL_MEMBERS as u64).map(NodeId);
     Assignment {
         id,
         cluster: NAMED_CLUSTER.to_string(),
         initial_members: ids.clone().collect(),
         urls: ids
-            .zip((0..).map(url))
+            .zip((0..).map(|port| naming.url(port)))
             .filter(|(other, _)| *other != id)
             .collect(),
     }
@@ -129,7 +131,7 @@ impl Site {
         }
         self.change_members(MemberChange::Add {
             id,
-            url: url(JOINER),
+            url: self.naming.url(JOINER),
         })?;
         if self.leader().is_some_and(lists_joiner) {
             return Err(format!("EachIdOnce: node {id} was removed, and is a member again").into());

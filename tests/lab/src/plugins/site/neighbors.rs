@@ -204,7 +204,7 @@ impl Site {
         self.check_neighbor_serves()
     }
 
-    fn reports(&self, host: usize, kind: &str) -> bool {
+    pub(super) fn reports(&self, host: usize, kind: &str) -> bool {
         let problem = self
             .server(host)
             .and_then(|server| server.node.admission().problem(self.now, server.hello.node));

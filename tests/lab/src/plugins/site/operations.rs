@@ -2,7 +2,7 @@
 
 use super::host::{Advice, Command, Host, Process};
 use super::modes::Mode;
-use super::{FIRST_SPARE_PORT, Site, url};
+use super::{FIRST_SPARE_PORT, Site};
 use crate::runner::CheckError;
 use raftwerk_core::Span;
 use raftwerk_core::quorum::reached;
@@ -48,6 +48,8 @@ enum Operation {
     TrialCluster {
         stray_port: usize,
     },
+    /// Restarts a host with its directory from an earlier moment.
+    RollBack(usize),
     FollowAdvice(usize),
     /// Requires the running hosts to get back in while the others stay down.
     Settle,
@@ -60,6 +62,9 @@ impl Site {
             Mode::Expect => return self.operate_with_expect(),
             Mode::InitialCluster => return self.operate_with_ids(),
             Mode::Bootstrap => {}
+        }
+        if self.keeps_images {
+            self.grow_slowly()?;
         }
         self.start_all();
         self.settle()?;
@@ -82,6 +87,7 @@ impl Site {
         if !is_neighbor_first {
             self.run_neighbor()?;
         }
+        self.shrink_to_one_voter()?;
         self.repeat_mistake()
     }
 
@@ -118,7 +124,7 @@ impl Site {
     /// Stops the cluster just when a removed node has archived its data, and runs another cluster at
     /// its `--join` address. Random operations almost never hit that moment.
     fn interrupt_rejoin(&mut self, host: usize) -> Result<(), CheckError> {
-        if self.hosts[host].url == url(0) || !self.can_spare(host) {
+        if self.hosts[host].url == self.naming.url(0) || !self.can_spare(host) {
             return Ok(());
         }
         self.log(&format!(
@@ -135,7 +141,7 @@ impl Site {
             (0..trial).filter(|other| *other != host && self.hosts[*other].is_responsive()),
         );
         others.iter().for_each(|other| self.hosts[*other].stop());
-        self.hosts.push(Host::as_in_readme(0));
+        self.hosts.push(Host::as_in_readme(0, self.naming));
         self.start(trial);
         self.run_for(Span::millis(3_000))?;
         self.hosts[trial].stop();
@@ -159,6 +165,7 @@ impl Site {
                 (4, Operation::FollowAdvice(host)),
                 (1, Operation::Settle),
                 (4, Operation::StartCopies),
+                (20, Operation::RollBack(host)),
                 (optional(0, stop_weight), Operation::Pause(host)),
                 (optional(1, 10), Operation::ReplaceDisk(host)),
                 (optional(2, 2), Operation::BootstrapByMistake(host)),
@@ -208,6 +215,7 @@ impl Site {
                     && (0..self.size).all(|host| self.is_member(host))
             }
             Operation::FollowAdvice(host) => self.hosts[host].advice(self.now).is_some(),
+            Operation::RollBack(host) => self.may_roll_back(host),
             Operation::Settle => self.has_quorum(|_| true),
             Operation::Start(_) | Operation::RotateAddresses | Operation::TrialCluster { .. } => {
                 true
@@ -250,6 +258,7 @@ impl Site {
             Operation::CopyStoppedCluster => self.copy_stopped_cluster()?,
             Operation::TrialCluster { stray_port } => self.run_trial(stray_port)?,
             Operation::FollowAdvice(host) => _ = self.follow_advice(host),
+            Operation::RollBack(host) => self.roll_back(host)?,
             Operation::Settle => self.settle()?,
         }
         Ok(())
@@ -289,6 +298,7 @@ impl Site {
             .iter_mut()
             .filter(|other| other.url == url)
             .for_each(Host::stop);
+        self.renew_ip(&url);
         self.hosts[host].command = command;
         self.hosts[host].process = Process::Starting;
     }
@@ -303,7 +313,7 @@ impl Site {
 
     pub(super) fn new_url(&mut self) -> String {
         self.next_port += 1;
-        url(self.next_port - 1)
+        self.naming.url(self.next_port - 1)
     }
 
     pub(super) fn move_host(&mut self, host: usize) {
@@ -359,7 +369,7 @@ impl Site {
     }
 
     fn copy_directories(&mut self) {
-        let first_copy = url(self.next_port);
+        let first_copy = self.naming.url(self.next_port);
         for host in 0..self.size {
             if self.is_member(host) {
                 let copy = Host {
@@ -424,11 +434,11 @@ impl Site {
         self.hosts[..self.size].iter_mut().for_each(Host::stop);
         let first = self.hosts.len();
         for port in 0..3 {
-            self.hosts.push(Host::as_in_readme(port));
+            self.hosts.push(Host::as_in_readme(port, self.naming));
             self.start(first + port);
         }
         self.run_for(Span::millis(5_000))?;
-        let stray = url(stray_port);
+        let stray = self.naming.url(stray_port);
         self.hosts[first..]
             .iter_mut()
             .filter(|host| host.url != stray)

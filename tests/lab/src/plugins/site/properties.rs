@@ -3,7 +3,7 @@
 //! | check             | requirement                                                                  |
 //! |-------------------|------------------------------------------------------------------------------|
 //! | `OneStore`        | No accidental second store serves, and a directory never changes clusters.   |
-//! | `NoLostWrite`     | Each new leader has the acknowledged writes in its log.                      |
+//! | `NoLostWrite`     | Each new leader has the acknowledged writes in its log, and no node halts.   |
 //! | `GetsBackIn`      | Each running host becomes a member, or says what to do. No original yields.  |
 //! | `LeftAlone`       | A legitimate second cluster is neither stopped, joined nor changed.          |
 //! | `Reported`        | Both sides of a doubtful meeting report it.                                  |
@@ -15,7 +15,7 @@ use super::Site;
 use super::modes::Mode;
 use super::server::Caller;
 use crate::runner::CheckError;
-use raftwerk_core::{Entry, EntryBody, Span};
+use raftwerk_core::{Entry, EntryBody, Fence, Span};
 use raftwerk_kv::Command;
 use raftwerk_node::node::MAIN;
 
@@ -47,6 +47,7 @@ impl Site {
         if is_first_cluster {
             self.check_id(index)?;
             self.check_new_leader(index)?;
+            self.check_not_halted(index)?;
         } else if self.mode == Mode::Expect {
             return Err(format!("OneCluster: host {index} belongs to a second cluster").into());
         }
@@ -77,7 +78,13 @@ impl Site {
                 return Err(format!("OneStore: host {index} wrote to a second store").into());
             }
         }
-        if !(is_first_cluster || is_deliberate) || self.rng.below(60) == 0 {
+        // A node that takes itself for the only voter acknowledges a write at once.
+        let is_alone = server
+            .view()
+            .membership()
+            .is_some_and(|latest| latest.members.voters.len() == 1);
+        let period = if is_alone && self.keeps_images { 4 } else { 60 };
+        if !(is_first_cluster || is_deliberate) || self.rng.below(period) == 0 {
             let key = self.rng.bits();
             server.write(
                 self.now,
@@ -108,6 +115,16 @@ impl Site {
             false => {
                 Err(format!("NoLostWrite: host {index} leads without revision {revision}").into())
             }
+        }
+    }
+
+    fn check_not_halted(&self, index: usize) -> Result<(), CheckError> {
+        match self.hosts[index]
+            .server()
+            .and_then(|server| server.view().fenced())
+        {
+            None | Some(Fence::Forgot) => Ok(()),
+            Some(fence) => Err(format!("NoLostWrite: host {index} halts with {fence:?}").into()),
         }
     }
 

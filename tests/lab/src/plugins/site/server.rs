@@ -1,13 +1,13 @@
 //! The event loop of a running node.
 
-use super::Site;
-use super::host::{self, Directory, Process};
+use super::host::Directory;
 use super::links::Links;
-use super::polling::Polling;
+use super::requests::Response;
+use super::{STEP, Site};
 use raftwerk_core::{Config, EntryBody, Message, Output as RaftOutput, Raft, Span, Time, View};
 use raftwerk_kv::{Command, CommandResult, Request, Store};
-use raftwerk_node::admission::joining::Assignment;
-use raftwerk_node::admission::{Admission, Exclusion, Origin, StartState, UsedIds, join_request};
+use raftwerk_node::admission::lifecycle::driver::AddError;
+use raftwerk_node::admission::{Admission, Exclusion, KnownAddresses, Origin, StartState, UsedIds};
 use raftwerk_node::forward::RetryWindow;
 use raftwerk_node::node::{
     self, Attempt, AttemptId, AttemptResult, Call, Environment, Input, MAIN, NodeConfig, Output,
@@ -18,6 +18,7 @@ use raftwerk_node::settings::Settings;
 use raftwerk_node::{
     Node, Replica, ReplicaInput, ReplicaOptions, ReplicaRequest, Reply, WriteOutcome,
 };
+use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
@@ -51,12 +52,10 @@ pub enum Caller {
         key: u64,
     },
     Forwarder(ProcessId, AttemptId),
-    Newcomer {
-        host: usize,
-        request: u64,
-        id: NodeId,
-    },
-    Applicant(ProcessId, NodeId, String),
+    /// Gets this ID, unless a concurrent change of the settings wins.
+    Newcomer(NodeId, Response<Option<NodeId>>),
+    Applicant(NodeId, String, Response<Result<(), AddError>>),
+    Probe(Response<bool>),
 }
 
 impl node::Caller for Caller {
@@ -107,17 +106,20 @@ impl raftwerk_node::Host for Surroundings<'_> {
 pub struct Server {
     pub id: ProcessId,
     pub hello: PeerHello,
-    pub command: host::Command,
     pub node: Node<Caller>,
     pub dir: Directory,
     pub links: Links,
-    pub polling: Polling,
+    /// The addresses besides those of the links and of former members.
+    pub known: KnownAddresses,
+    /// What its lifecycle reports.
+    pub problem: Option<HealthProblem>,
+    pub started_at: Time,
+    last_step: Time,
     /// The newest committed members that this run has seen.
     pub members: Option<BTreeSet<NodeId>>,
     /// Client writes that the checks have yet to see, as (revision, key).
     pub acknowledged: Vec<(u64, u64)>,
     pub has_seen_leader: bool,
-    pub must_restart: bool,
     inbox: Vec<Packet>,
 }
 
@@ -141,7 +143,6 @@ impl Server {
         site.note_address(index);
         let host = &mut site.hosts[index];
         host.last_url = Some(host.url.clone());
-        let command = host.command.clone();
         let mut dir = std::mem::take(&mut host.stored);
         let (id, cluster) = dir.identity.expect("the directory is initialized");
         let boot = site.rng.bits();
@@ -154,9 +155,10 @@ impl Server {
             initial_members_checksum: initial_members_checksum(dir.initial_members.iter().copied()),
             url: host.url.clone(),
         };
+        let join_state = dir.join_state.clone().unwrap_or_default();
         dir.locations
-            .on_start(&hello, &dir.join_state.own_addresses, site.now.0 / 1_000);
-        let created_cluster = dir.join_state.has_created(cluster);
+            .on_start(&hello, &join_state.own_addresses, site.now.0 / 1_000);
+        let created_cluster = join_state.has_created(cluster);
         if created_cluster && site.cluster != Some(cluster) && site.released.contains(&host.url) {
             site.deliberate.insert(cluster);
         }
@@ -180,7 +182,7 @@ impl Server {
         let placement = PlacementConfig {
             id,
             self_healing: created_cluster,
-            min_nodes: command.expect().map(usize::from),
+            min_nodes: host.command.expect().map(usize::from),
             keeps_size: site.keeps_size,
             timing: TIMING,
             ..PlacementConfig::default()
@@ -196,8 +198,10 @@ impl Server {
         config.timing.heartbeat = Span::millis(150);
         let mut raft = Raft::boot(config, dir.log.clone(), site.now).expect("the log is intact");
         raft.set_adaptive_timeouts(true);
-        let seeds = [host.command.join(), dir.join_state.addresses()].concat();
-        let polling = Polling::new(site.now, seeds, join_request(&raft, dir.is_removed));
+        let known = KnownAddresses {
+            seeds: [host.command.join(), join_state.addresses()].concat(),
+            ..KnownAddresses::default()
+        };
         let options = ReplicaOptions {
             node: id,
             ..ReplicaOptions::server()
@@ -213,15 +217,16 @@ impl Server {
         let mut server = Box::new(Server {
             id: ProcessId { host: index, boot },
             hello,
-            command,
             node,
             dir,
             links: Links::default(),
-            polling,
+            known,
+            problem: None,
+            started_at: site.now,
+            last_step: site.now,
             members: None,
             acknowledged: Vec::new(),
             has_seen_leader: false,
-            must_restart: false,
             inbox: Vec::new(),
         });
         for (peer, url) in server.dir.addresses.clone() {
@@ -230,8 +235,12 @@ impl Server {
         server
     }
 
+    pub fn raft(&self) -> &Raft {
+        self.node[MAIN].raft()
+    }
+
     pub fn view(&self) -> View<'_> {
-        self.node[MAIN].raft().view()
+        self.raft().view()
     }
 
     pub fn leads(&self) -> bool {
@@ -295,24 +304,17 @@ impl Server {
         self.node.handle(now, Input::Call(call, caller));
     }
 
-    /// Serves `POST /v1/cluster/ids`.
-    pub fn reserve_id(&mut self, now: Time, host: usize, request: u64) {
-        let mut settings = self.settings().clone();
-        let known = self.links.ids().chain([self.hello.node]);
-        let id = settings.reserve_id(self.dir.used_ids.clone(), known);
-        self.write(
-            now,
-            settings.to_command(),
-            Caller::Newcomer { host, request, id },
-        );
-    }
-
     pub fn input(&mut self, now: Time, input: ReplicaInput) {
         self.node.handle(now, Input::Replica(MAIN, input));
     }
 
     pub fn run(&mut self, site: &mut Site) {
         let now = site.now;
+        let pause = now.since(self.last_step + STEP);
+        self.last_step = now;
+        if pause > Span(0) {
+            self.input(now, ReplicaInput::Resumed(pause));
+        }
         self.maintain_links(site);
         for packet in std::mem::take(&mut self.inbox) {
             match packet {
@@ -334,7 +336,7 @@ impl Server {
         self.run_node(site);
         while self.run_replica(site) {}
         self.has_seen_leader |= self.view().leader().is_some();
-        self.poll_others(site);
+        self.look_for_peers(site);
     }
 
     fn parts(&mut self) -> (&mut Node<Caller>, Surroundings<'_>) {
@@ -355,8 +357,8 @@ impl Server {
                     self.links.connection(attempt.node),
                     Packet::Forward(self.id, attempt),
                 ),
-                Output::MembersChanged(Caller::Applicant(process, id, url), outcome) => {
-                    self.on_addition_ended(site, process, (id, &url), &outcome);
+                Output::MembersChanged(Caller::Applicant(id, url, response), outcome) => {
+                    response.replace(Some(self.finish_addition(id, &url, &outcome)));
                 }
                 Output::DataLossDetected => {
                     self.dir.reporters = self.node.admission().data_loss_reporters();
@@ -432,6 +434,9 @@ impl Server {
         if let Some(Caller::Forwarder(process, attempt)) = caller {
             return site.send(Some(process), Packet::Reply(attempt, reply));
         }
+        if let Some(Caller::Probe(response)) = &caller {
+            response.replace(Some(matches!(reply, Reply::Read(Ok(_)))));
+        }
         let Reply::Write(WriteOutcome::Applied(write)) = reply else {
             return;
         };
@@ -439,17 +444,8 @@ impl Server {
             (Some(Caller::Client { key }), CommandResult::Put { revision, .. }) => {
                 self.acknowledged.push((revision, key))
             }
-            (
-                Some(Caller::Newcomer { host, request, id }),
-                CommandResult::Compared { succeeded, .. },
-            ) => {
-                if let Process::Discovering(search) = &mut site.hosts[host].process
-                    && search.request == request
-                {
-                    search.discovery.state.assignment =
-                        succeeded.then(|| Assignment::new(id, &self.status()));
-                    search.next_round = site.now;
-                }
+            (Some(Caller::Newcomer(id, response)), CommandResult::Compared { succeeded, .. }) => {
+                response.replace(Some(succeeded.then_some(id)));
             }
             _ => {}
         }

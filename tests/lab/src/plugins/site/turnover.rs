@@ -100,6 +100,12 @@ impl Site {
         )?;
         self.hosts[host].stop();
         let (id, _) = self.hosts[host].stored.identity.expect("it was a member");
+        self.remove_member(id)?;
+        self.counters.add("site.visitors", 1);
+        Ok((id, url))
+    }
+
+    pub(super) fn remove_member(&mut self, id: NodeId) -> Result<(), CheckError> {
         let is_removed = |site: &Site| {
             let members = site.leader().and_then(|leader| leader.members.as_ref());
             members.is_some_and(|members| !members.contains(&id))
@@ -108,8 +114,7 @@ impl Site {
         for _ in 0..REMOVAL_ATTEMPTS {
             self.request_change(MemberChange::Remove { id });
             if self.run_until(Span::millis(300), is_removed)? {
-                self.counters.add("site.visitors", 1);
-                return Ok((id, url));
+                return Ok(());
             }
         }
         Err(format!("GetsBackIn: node {id} cannot be removed").into())
