@@ -81,6 +81,7 @@ use console::Console;
 use console::stats::Sampler;
 use console::{browse, chaos, history, observe, poll, probe, stats};
 use etcd::Etcd;
+use futures_util::Stream;
 use futures_util::future::BoxFuture;
 use http::response::HttpResult;
 use http::{
@@ -90,6 +91,7 @@ use http::{
 use hyper::upgrade::OnUpgrade;
 use monitor::{comparison, health, memory_alarm};
 use raftwerk_net::shutdown::{ShutdownPhase, reached};
+use raftwerk_wire::client::health::HealthProblem;
 use routes::middleware::HttpState;
 use routes::{middleware, status};
 use service::backup::run_schedule;
@@ -266,8 +268,8 @@ impl Api {
     /// Serves until the node stops, then finishes the requests in progress.
     pub async fn serve(
         self: Arc<Self>,
-        listeners: Vec<listener::Listener>,
-        dns: Option<dns::Sockets>,
+        listeners: impl Stream<Item = listener::Listener>,
+        dns: impl Stream<Item = dns::Sockets>,
     ) {
         let main = &self.groups.main;
         let routes = Api::routes(Arc::clone(&self));
@@ -284,6 +286,11 @@ impl Api {
             () = supervise("relay", relay::run(main)) => {}
             () = supervise("DNS", dns::serve(main, dns)) => {}
         }
+    }
+
+    /// Replaces the problems that the check named `check` adds to this node's status.
+    pub fn report(&self, check: &'static str, problems: Vec<HealthProblem>) {
+        self.groups.node.set_findings(check, problems);
     }
 
     /// Call after [`Api::serve`]. Gives cancelled lock calls a moment to release their locks.

@@ -2,8 +2,6 @@
 
 pub mod config;
 mod hangup;
-mod late_network;
-mod listen;
 mod previous_run;
 pub mod restart;
 pub mod stop_signals;
@@ -13,7 +11,6 @@ use crate::base::cluster_id;
 use crate::ui;
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
-use listen::Listen;
 use previous_run::PreviousRun;
 use raftwerk_api::auth::login::supervisor;
 use raftwerk_core::ClusterId;
@@ -22,10 +19,12 @@ use raftwerk_disk::ownership::check_writable;
 use raftwerk_disk::volume::has_log;
 use raftwerk_node::admission::{StartError, StartFlags, StartMode, StartPlan};
 use raftwerk_server::logging::{self, LogOptions};
-use raftwerk_server::options::names::NameOptions;
-use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
+use raftwerk_server::options::{DEFAULT_LISTEN, Listen, ListenRole, MissingAddress, NodeOptions};
 use raftwerk_server::signals::{Signals, ignore_hangup};
-use raftwerk_server::{ExitReason, archive_if_removed, must_finish_archive, read_join_state};
+use raftwerk_server::{
+    ExitReason, archive_if_removed, has_been_member, must_finish_archive, read_join_state,
+    wait_for_listen,
+};
 use raftwerk_wire::ids::NodeId;
 use std::io;
 use std::iter::repeat;
@@ -93,58 +92,33 @@ impl NodeCommand {
         }
     }
 
-    /// Each listen address with its flag.
-    fn listeners(&mut self) -> Vec<(&'static str, &mut Listen)> {
-        let mut all = vec![("--listen", &mut self.listen)];
-        all.extend(repeat("--etcd-listen").zip(&mut self.etcd_listen));
-        all.extend(repeat("--listen-metrics-urls").zip(&mut self.listen_metrics_urls));
-        all.extend(repeat("--dns").zip(&mut self.dns));
-        all
-    }
-
     /// Converts the flags to options, without consulting the data directory.
-    fn flag_options(mut self) -> Result<NodeOptions> {
+    fn flag_options(mut self, missing: MissingAddress) -> Result<NodeOptions> {
         // A supervisor crashes its nodes itself, so that it knows their state.
         if std::env::var_os(supervisor::VARIABLE).is_none() {
             self.options.api.crash = Some(restart::crash);
         }
-        let mut warnings = Vec::new();
-        let mut resolve = |listen: &Listen, flag| -> Result<_> {
-            let url = listen.resolve(flag)?;
-            warnings.extend(listen.loopback_warning(flag, url.address));
-            Ok(url)
-        };
-        let listen = resolve(&self.listen, "--listen")?;
-        let mut resolve_all = |urls: &[Listen], flag| -> Result<Vec<_>> {
-            urls.iter().map(|url| resolve(url, flag)).collect()
-        };
-        let etcd_listen = resolve_all(&self.etcd_listen, "--etcd-listen")?;
-        let listen_metrics_urls = resolve_all(&self.listen_metrics_urls, "--listen-metrics-urls")?;
-        let dns = resolve_all(self.dns.as_slice(), "--dns")?.pop();
-        if dns.is_some_and(|dns| dns.tls) {
-            bail!("--dns does not support TLS: omit https://");
-        }
         let flags = self.start_flags();
-        let names = NameOptions {
-            cluster_assigns_id: flags.cluster_assigns_id(),
-            flags,
-            dns: dns.map(|dns| dns.address),
-            warnings,
-            ..NameOptions::default()
-        };
-        Ok(NodeOptions {
+        let mut options = NodeOptions {
             // Zeros are placeholders, which `Self::options` resolves from the data directory.
             id: self.id.unwrap_or(NodeId(0)),
             cluster: self.cluster.unwrap_or(ClusterId(0)),
-            listen: listen.address,
-            listen_tls: listen.tls,
-            etcd_listen,
-            listen_metrics_urls,
-            names,
             page: Some(ui::page),
             version: crate::base::VERSION,
             ..self.options
-        })
+        };
+        options.names.cluster_assigns_id = flags.cluster_assigns_id();
+        options.names.flags = flags;
+        let mut listeners = vec![(ListenRole::Node, self.listen)];
+        listeners.extend(repeat(ListenRole::Clients).zip(self.etcd_listen));
+        listeners.extend(repeat(ListenRole::Probes).zip(self.listen_metrics_urls));
+        listeners.extend(repeat(ListenRole::Dns).zip(self.dns));
+        for (role, listen) in listeners {
+            options
+                .add_listener(role, listen, missing)
+                .map_err(anyhow::Error::msg)?;
+        }
+        Ok(options)
     }
 
     /// Runs the startup checks that have no side effects, and returns their warnings.
@@ -152,7 +126,7 @@ impl NodeCommand {
     /// # Errors
     /// A node would reject these flags.
     pub fn check(self, has_data_flag: bool) -> Result<Vec<String>> {
-        let options = self.flag_options()?;
+        let options = self.flag_options(MissingAddress::Fail)?;
         if has_data_flag {
             options.check_data()?;
         }
@@ -173,7 +147,11 @@ impl NodeCommand {
     /// # Errors
     /// A required flag is missing and cannot be recovered from the data directory.
     pub fn options(self) -> Result<NodeOptions> {
-        let mut options = self.flag_options()?;
+        let missing = match has_been_member(&self.options.data) {
+            true => MissingAddress::BindLater,
+            false => MissingAddress::Fail,
+        };
+        let mut options = self.flag_options(missing)?;
         let data = &options.data;
         check_writable(data)?;
         let flags = options.names.flags;
@@ -288,8 +266,10 @@ pub async fn run(mut flags: NodeCommand) -> Result<()> {
     logging::start(flags.log);
     let resolving = async {
         restart::wait_if_crashed().await;
-        let data = flags.options.data.clone();
-        late_network::wait(&data, flags.listeners()).await?;
+        // A first start fails at once instead, so that a typo shows.
+        if has_been_member(&flags.options.data) {
+            flags.listen = wait_for_listen(&flags.options, &flags.listen).await;
+        }
         spawn_blocking(|| flags.options()).await
     };
     let options_or_error = tokio::select! {

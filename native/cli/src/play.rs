@@ -26,6 +26,7 @@ use crate::base::output::print_line;
 use crate::ui::browser;
 use anyhow::{Result, anyhow, bail};
 use data_dir::PlayDir;
+use futures_util::stream;
 use raftwerk_net::pace::Capacity;
 // `Cluster` parses untrusted input, and is public so that `tests/decoders` can fuzz it.
 pub use data_dir::{Cluster, DEFAULT_NODES, MAX_NODES};
@@ -88,7 +89,7 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
     let listeners = vec![(listener, ListenerPolicy::OPEN)];
     let capacity = Arc::<Capacity>::default();
     let mut serving = tokio::spawn(listener::serve(
-        listeners,
+        stream::iter(listeners),
         routes,
         /* protocols */ None,
         Arc::clone(&capacity),
@@ -103,7 +104,7 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
             ..ListenerPolicy::OPEN
         };
         tokio::spawn(listener::serve(
-            vec![(listener, policy)],
+            stream::iter([(listener, policy)]),
             routes,
             /* protocols */ None,
             capacity,

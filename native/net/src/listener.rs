@@ -23,12 +23,15 @@ use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::Remote;
 use axum::Router;
 use connection::connection;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
+use futures_util::{Stream, StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use permits::Permits;
 use socket2::{Domain, Socket, Type};
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -80,12 +83,13 @@ pub fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener> {
     Ok(socket.into())
 }
 
-/// Serves until shutdown, then lets the requests in progress finish.
+/// Serves until shutdown, then lets the requests in progress finish. More listeners may arrive
+/// meanwhile, and all share the limits.
 ///
 /// `protocols` handles gRPC and forwarded requests. It is `None` for a server that has only HTTP
 /// routes, such as `raftwerk play` or a node that is still joining its cluster.
 pub async fn serve(
-    listeners: Vec<Listener>,
+    listeners: impl Stream<Item = Listener>,
     routes: Router,
     protocols: Option<Arc<dyn Protocols>>,
     capacity: Arc<Capacity>,
@@ -93,7 +97,14 @@ pub async fn serve(
 ) {
     let permits = Arc::new(Permits::new(SocketLimits::current(), capacity));
     let accept = |listener| accept(listener, &permits, &routes, protocols.as_ref(), &phases);
-    join_all(listeners.into_iter().map(accept)).await;
+    // A listener that is ready still drains its accept queue.
+    let mut closing = pin!(reached(phases.clone(), ShutdownPhase::Closing));
+    let mut listeners = pin!(listeners);
+    let until_closing = stream::poll_fn(|cx| match listeners.poll_next_unpin(cx) {
+        Poll::Pending => closing.as_mut().poll(cx).map(|()| None),
+        ready => ready,
+    });
+    until_closing.for_each_concurrent(None, accept).await;
 }
 
 /// Accepts and serves the connections of one listener until shutdown.

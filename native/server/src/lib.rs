@@ -30,7 +30,9 @@ mod report;
 pub mod signals;
 pub mod start;
 mod systemd;
+mod wait;
 
+pub use join::address::wait_for_listen;
 pub use join::archive::{archive_if_removed, must_finish_archive};
 pub use join::record::{has_been_member, read as read_join_state};
 pub use start::RunningNode;

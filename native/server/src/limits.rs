@@ -38,14 +38,8 @@ pub const LOG_LINES: usize = 1_024;
 /// Longer log messages are truncated.
 pub const LOG_LINE_CHARS: usize = 4_096;
 
-/// How long a joining node waits for the cluster to respond.
-pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
-
 /// The default `--autopilot-stable-ms` in a cluster that was created with `--bootstrap`.
 pub const BOOTSTRAP_STABLE_AFTER: Duration = Duration::from_secs(2);
-
-/// The delay between join attempts.
-pub const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// How often a node reports the ranges that it leads, and checks whether replicas need to move.
 pub const RANGE_REPORT_INTERVAL: Duration = Duration::from_millis(100);

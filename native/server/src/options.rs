@@ -6,6 +6,7 @@
 mod api;
 mod early;
 mod listen;
+mod listen_address;
 pub mod names;
 pub mod paths;
 pub mod placement;
@@ -13,7 +14,8 @@ mod tls;
 pub mod urls;
 mod warnings;
 
-pub use listen::ListenUrl;
+pub use listen::{ListenRole, ListenUrl, MissingAddress};
+pub use listen_address::Listen;
 pub use raftwerk_api::options::units;
 
 use clap::{Args, Command, FromArgMatches};

@@ -1,6 +1,7 @@
 //! Node startup. `stop` has the shutdown sequence.
 
 mod hints;
+mod late;
 mod listeners;
 mod stop;
 mod warning;
@@ -15,7 +16,8 @@ use crate::join;
 use crate::logging;
 use crate::options::{ListenUrl, NodeOptions, ValidOptions};
 use crate::replicas::{Replicas, remove_snapshots};
-use futures_util::FutureExt;
+use futures_util::{FutureExt, Stream, StreamExt, stream};
+use late::LateListeners;
 use raftwerk_api::{Api, NodeChannels};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
@@ -92,7 +94,13 @@ impl RunningNode {
         options.check_data()?;
         let tls = options.certificates(&checked)?;
         let listeners = listeners::open(&mut options, listener, tls.as_ref())?;
-        let listen_urls: Vec<ListenUrl> = options.all_urls().collect();
+        let mut listen_urls = Vec::from_iter(options.listen_urls().take(1));
+        listen_urls.extend(
+            options
+                .etcd_listen
+                .iter()
+                .chain(&options.listen_metrics_urls),
+        );
         let dns = options
             .names
             .dns
@@ -109,7 +117,7 @@ impl RunningNode {
         }
         let stored_replicas = replicas_in_log(&disk);
         remove_leftover_snapshots(&options, &stored_replicas)?;
-        let state = SharedState::new(&options, boot, Client::for_node(tls));
+        let state = SharedState::new(&options, boot, Client::for_node(tls.clone()));
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
         let removed = disk.removed;
@@ -190,7 +198,16 @@ impl RunningNode {
         let api = Arc::new(Api::new(&options.api, node_info, api_channels));
         let helper = helper::run(helper_receiver, replicas, Arc::clone(&state.node));
         let helper = tokio::spawn(helper.in_current_span());
-        let server = serve(api, listeners, dns, Arc::clone(&state.inbox));
+        let (late_http, listeners) = with_late(listeners);
+        let (late_dns, dns) = with_late(dns);
+        let late = LateListeners {
+            options: options.clone(),
+            tls,
+            api: Arc::clone(&api),
+            http: late_http,
+            dns: late_dns,
+        };
+        let server = serve(api, listeners, dns, late, Arc::clone(&state.inbox));
         let server = tokio::spawn(server.in_current_span());
         let inbox = Arc::clone(&state.inbox);
         // Warn the operator about risky flags, and about missing TLS or authentication.
@@ -387,15 +404,30 @@ fn remove_leftover_snapshots(
     Ok(())
 }
 
+/// The sockets that are `bound` already, followed by those that go into the sender.
+fn with_late<T, B: IntoIterator<Item = T>>(
+    bound: B,
+) -> (mpsc::UnboundedSender<T>, impl Stream<Item = T>) {
+    let (sender, mut late) = mpsc::unbounded_channel();
+    let late = stream::poll_fn(move |cx| late.poll_recv(cx));
+    (sender, stream::iter(bound).chain(late))
+}
+
 /// Serves clients until the node stops. If serving panics, the whole node is stopped, because it
 /// would otherwise keep running without listeners and without any way to report that.
 async fn serve(
     api: Arc<Api>,
-    listeners: Vec<Listener>,
-    dns: Option<raftwerk_api::dns::Sockets>,
+    listeners: impl Stream<Item = Listener>,
+    dns: impl Stream<Item = raftwerk_api::dns::Sockets>,
+    late: LateListeners,
     inbox: Arc<Inbox>,
 ) {
-    let serving = AssertUnwindSafe(Arc::clone(&api).serve(listeners, dns));
+    let serving = AssertUnwindSafe(async {
+        tokio::select! {
+            () = Arc::clone(&api).serve(listeners, dns) => {}
+            () = late.run().then(|()| std::future::pending()) => {}
+        }
+    });
     if serving.catch_unwind().await.is_err() {
         inbox.push_event(PriorityEvent::Fail(internal_error()));
     }

@@ -53,6 +53,12 @@ pub struct Location {
 }
 
 impl Location {
+    /// The URL that it advertises.
+    #[must_use]
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
     pub(super) fn has_moved(&self) -> bool {
         self.since > 1
     }

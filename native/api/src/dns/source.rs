@@ -2,9 +2,11 @@
 
 use super::{DnsSource, NodeUrls, Sockets, audit};
 use crate::service::group::{GroupHandle, RequestContext};
+use futures_util::{Stream, StreamExt};
 use raftwerk_channels::leadership::wait_for_leader;
 use raftwerk_kv::Store;
 use raftwerk_wire::peer_url::PeerUrl;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -17,16 +19,17 @@ const ELECTION_TIME: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Serves DNS if `--dns` is set. Never returns.
-pub(crate) async fn serve(main: &Arc<GroupHandle>, sockets: Option<Sockets>) {
-    let Some(sockets) = sockets else {
+pub(crate) async fn serve(main: &Arc<GroupHandle>, sockets: impl Stream<Item = Sockets>) {
+    let mut sockets = pin!(sockets.peekable());
+    if sockets.as_mut().peek().await.is_none() {
         return std::future::pending().await;
-    };
+    }
     let source = Arc::new(MainGroup {
         main: Arc::clone(main),
         may_be_outdated: AtomicBool::new(true),
     });
     tokio::join!(
-        sockets.serve(Arc::clone(&source)),
+        sockets.for_each_concurrent(None, |sockets| sockets.serve(Arc::clone(&source))),
         source.follow_leader(),
         audit::run(main)
     );

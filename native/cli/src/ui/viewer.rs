@@ -6,6 +6,7 @@ use anyhow::{Result, anyhow};
 use axum::body::Bytes;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::routing::get;
+use futures_util::stream;
 use raftwerk_net::listener::{self, ListenerPolicy};
 use raftwerk_net::shutdown::ShutdownPhase;
 use std::net::Ipv4Addr;
@@ -37,7 +38,7 @@ pub async fn serve(listener: TcpListener, recording: Vec<u8>) -> Result<()> {
     browser::open(&url);
     let (_phase, phases) = tokio::sync::watch::channel(ShutdownPhase::default());
     listener::serve(
-        vec![(listener, ListenerPolicy::OPEN)],
+        stream::iter([(listener, ListenerPolicy::OPEN)]),
         routes,
         None,
         Default::default(),

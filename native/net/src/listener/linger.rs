@@ -44,7 +44,13 @@ mod tests {
         let routes = Router::new().fallback(async || "x".repeat(RESPONSE_BYTES));
         let (phase, phases) = watch::channel(ShutdownPhase::default());
         let listeners = vec![(listener, ListenerPolicy::OPEN)];
-        let server = tokio::spawn(serve(listeners, routes, None, Arc::default(), phases));
+        let server = tokio::spawn(serve(
+            futures_util::stream::iter(listeners),
+            routes,
+            None,
+            Arc::default(),
+            phases,
+        ));
 
         let client = TcpSocket::new_v4().unwrap();
         client.set_recv_buffer_size(2_048).unwrap();

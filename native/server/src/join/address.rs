@@ -2,17 +2,60 @@
 //! start, since a container may get another address each time.
 
 use super::record::has_been_member;
-use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT};
-use crate::logging;
-use crate::options::{DEFAULT_LISTEN, ListenUrl, NodeOptions};
+use crate::options::{DEFAULT_LISTEN, Listen, ListenUrl, NodeOptions};
+use crate::{logging, wait};
 use raftwerk_channels::error::NodeError;
-use raftwerk_disk::identity::{Addresses, read_json};
+use raftwerk_disk::identity::{Addresses, LOCATIONS_FILE, read_json};
+use raftwerk_node::admission::Locations;
+use raftwerk_node::admission::lifecycle::JOIN_TIMEOUT;
 use raftwerk_peers::seeds;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
-use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+use tracing::Span;
+
+/// How long a start waits for the IP addresses of `--join`.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Resolves `--listen` once this host has its address. After a power cut, a host may boot long before
+/// its router, its name server or its VPN.
+pub async fn wait_for_listen(options: &NodeOptions, listen: &Listen) -> Listen {
+    let needs_network = advertised_network_address(options);
+    let find = async || {
+        let unresolved = listen.clone();
+        let found = spawn_blocking(|| unresolved.find_local()).await;
+        let found = found.map_err(|err| err.to_string())??;
+        // Until the network is up, a host's own name resolves to loopback.
+        let ip = found.url().address.ip();
+        if needs_network && ip.is_loopback() && found.changeable_name().is_some() {
+            return Err(format!("it resolves to {ip}, which its peers cannot reach"));
+        }
+        Ok(found)
+    };
+    let check = async || {
+        find().await.map_err(|reason| {
+            format!(
+                "--listen {listen}: {reason}. Waiting for the network; if the address has changed, \
+                 correct --listen"
+            )
+        })
+    };
+    wait::indefinitely(&Span::none(), check).await
+}
+
+/// Whether the node advertises its socket's address, and peers on other hosts know it by one that is
+/// not loopback.
+fn advertised_network_address(options: &NodeOptions) -> bool {
+    let locations = read_json::<Locations>(&options.data.join(LOCATIONS_FILE));
+    let own = locations.ok().flatten().and_then(|locations| locations.own);
+    options.advertise.is_none()
+        && options.initial_cluster.is_empty()
+        && own.is_some_and(|own| is_remote(own.url()))
+        && has_remote_peer(options)
+}
 
 /// The socket's address. For `0.0.0.0` or `::`, uses the local address that routes to the other
 /// nodes.
@@ -56,7 +99,7 @@ async fn check_cluster_is_local(
 /// The `--join` URLs with IP addresses, or none if DNS is slow. A restart must not depend on DNS.
 pub async fn resolved_join(options: &NodeOptions) -> Vec<String> {
     let lookup = seeds::resolve(&options.names.join_flag, options.listen_tls);
-    let (seeds, _) = timeout(JOIN_RETRY_DELAY, lookup).await.unwrap_or_default();
+    let (seeds, _) = timeout(LOOKUP_TIMEOUT, lookup).await.unwrap_or_default();
     seeds.iter().map(ToString::to_string).collect()
 }
 
@@ -74,8 +117,11 @@ fn stored_addresses(data: &Path) -> Addresses {
 fn has_remote_peer(options: &NodeOptions) -> bool {
     let mut peers = stored_addresses(&options.data);
     peers.remove(&options.id);
-    let mut urls = peers.values().filter_map(|url| PeerUrl::parse(url).ok());
-    urls.any(|url| match url.host().trim_matches(['[', ']']) {
+    peers.values().any(|url| is_remote(url))
+}
+
+fn is_remote(url: &str) -> bool {
+    PeerUrl::parse(url).is_ok_and(|url| match url.host().trim_matches(['[', ']']) {
         "localhost" => false,
         host => !host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()),
     })
@@ -100,32 +146,22 @@ async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
     ]
     .concat();
     // A first start gives up, so that a typo shows. Any other may just precede the network.
-    let deadline = (!has_been_member(&options.data)).then(|| Instant::now() + JOIN_TIMEOUT);
-    let mut logged = false;
-    loop {
-        let reason = match find_local_ip(options, &stored_urls).await {
-            Ok(ip) => return Ok(ip),
-            Err(reason) => reason,
-        };
-        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            let reason = format!(
-                "cannot find the address of this node: {reason}. Correct --join, or add --advertise"
-            );
-            return Err(NodeError::Options(vec![reason]));
-        }
-        if !logged {
-            logged = true;
-            let span = logging::node(options.id);
-            let seconds = JOIN_TIMEOUT.as_secs();
-            match deadline {
-                Some(_) => info!(parent: &span, "no route to a --join address yet; retrying for \
-                                                 {seconds} s: {reason}"),
-                None => warn!(parent: &span, "cannot find the address of this node: {reason}. \
-                                              Waiting for the network; to start without it, add --advertise"),
-            }
-        }
-        sleep(JOIN_RETRY_DELAY).await;
-    }
+    let (limit, advice) = match has_been_member(&options.data) {
+        true => (
+            None,
+            "Waiting for the network; to start without it, add --advertise",
+        ),
+        false => (
+            Some(Duration::from_micros(JOIN_TIMEOUT.0)),
+            "Correct --join, or add --advertise",
+        ),
+    };
+    let check = async || {
+        let found = find_local_ip(options, &stored_urls).await;
+        found.map_err(|reason| format!("cannot find the address of this node: {reason}. {advice}"))
+    };
+    let found = wait::at_most(limit, &logging::node(options.id), check).await;
+    found.map_err(|reason| NodeError::Options(vec![reason]))
 }
 
 async fn find_local_ip(

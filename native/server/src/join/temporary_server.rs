@@ -10,6 +10,7 @@ use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::response::AppendHeaders;
 use axum::routing::get;
+use futures_util::stream;
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::listener;
 use raftwerk_net::listener::{Listener, ListenerPolicy};
@@ -103,7 +104,7 @@ pub async fn serve<T>(
     let mut listeners = vec![(socket, policy)];
     listeners.extend(probes);
     let mut server = pin!(listener::serve(
-        listeners,
+        stream::iter(listeners),
         routes,
         None,
         Default::default(),

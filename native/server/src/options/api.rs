@@ -4,6 +4,7 @@ use super::{ListenUrl, NodeOptions, ValidOptions};
 use raftwerk_api::NodeInfo;
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
+use std::net::Ipv4Addr;
 
 impl NodeOptions {
     /// Describes this node to the API. The listeners must already be bound.
@@ -31,13 +32,16 @@ impl NodeOptions {
 
     /// Builds the check of each request's `Host` and `Origin` headers. It allows the host names of
     /// this node and its peers. It is stricter if the node listens only on loopback, so it is given
-    /// a non-loopback listen address if there is one.
+    /// a non-loopback listen address if there is one, or if a name may get one later.
     fn guard(&self, checked: &ValidOptions) -> Guard {
         let names = checked.urls.values().map(|url| url.host().to_string());
-        let exposed = self.all_urls().find(|url| !url.address.ip().is_loopback());
-        let address = exposed.map_or(self.listen, |url| url.address);
+        let mut ips = self.all_urls().map(|url| url.address.ip());
+        let ip = match self.listen_names().next() {
+            Some(_) => Ipv4Addr::UNSPECIFIED.into(),
+            None => ips.find(|ip| !ip.is_loopback()).unwrap_or(self.listen.ip()),
+        };
         let names = names.chain(self.own_hosts(checked));
-        Guard::new(address.ip(), names.chain(self.shared_hosts(&self.seeds())))
+        Guard::new(ip, names.chain(self.shared_hosts(&self.seeds())))
     }
 
     /// The client URLs for etcd's member list. Clients replace their endpoints with these, so a
@@ -47,7 +51,7 @@ impl NodeOptions {
             let mut dedicated = self.api.etcd_range.iter();
             dedicated.any(|(range_port, _)| *range_port == port)
         };
-        let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
+        let reachable = |url: ListenUrl| match (url.address.ip(), url.address.port()) {
             // The listener is not bound yet.
             (_, 0) => None,
             (_, port) if serves_only_one_range(port) => None,
@@ -61,7 +65,7 @@ impl NodeOptions {
             _ => Some(url.to_string()),
         };
         match &self.etcd_advertise[..] {
-            [] => self.etcd_listen.iter().filter_map(reachable).collect(),
+            [] => self.etcd_urls().filter_map(reachable).collect(),
             urls => urls.to_vec(),
         }
     }

@@ -1,6 +1,6 @@
 //! A node's listen addresses and host names.
 
-use super::{NodeOptions, ValidOptions};
+use super::{Listen, NodeOptions, ValidOptions};
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
@@ -22,20 +22,115 @@ impl Display for ListenUrl {
     }
 }
 
+/// What a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ListenRole {
+    /// Peers and clients.
+    Node,
+    /// Only clients.
+    Clients,
+    /// Only probes and metrics.
+    Probes,
+    /// DNS queries.
+    Dns,
+}
+
+impl ListenRole {
+    /// The flag that gives its address.
+    #[must_use]
+    pub fn flag(self) -> &'static str {
+        match self {
+            ListenRole::Node => "--listen",
+            ListenRole::Clients => "--etcd-listen",
+            ListenRole::Probes => "--listen-metrics-urls",
+            ListenRole::Dns => "--dns",
+        }
+    }
+}
+
+/// What happens if this host lacks the address of a client, probe or DNS listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MissingAddress {
+    /// A first start fails, so that a typo shows.
+    Fail,
+    /// A node that has data serves without that listener until the address appears.
+    BindLater,
+}
+
 impl NodeOptions {
+    /// Resolves the value of a listen flag.
+    ///
+    /// # Errors
+    /// The value cannot be used.
+    pub fn add_listener(
+        &mut self,
+        role: ListenRole,
+        mut listen: Listen,
+        missing: MissingAddress,
+    ) -> Result<(), String> {
+        if role == ListenRole::Dns && listen.url().tls {
+            return Err("--dns does not support TLS: omit https://".to_string());
+        }
+        if missing == MissingAddress::BindLater && role != ListenRole::Node {
+            let Ok(local) = listen.clone().find_local() else {
+                self.names.missing.push((role, listen));
+                return Ok(());
+            };
+            listen = local;
+        }
+        let listen = listen.resolve(role.flag())?;
+        let url = listen.url();
+        match role {
+            ListenRole::Node => {
+                self.listen = url.address;
+                self.listen_tls = url.tls;
+            }
+            ListenRole::Clients => self.etcd_listen.push(url),
+            ListenRole::Probes => self.listen_metrics_urls.push(url),
+            ListenRole::Dns => self.names.dns = Some(url.address),
+        }
+        let warning = listen.loopback_warning(role.flag(), url.address);
+        self.names.warnings.extend(warning);
+        if listen.changeable_name().is_some() && url.address.port() != 0 {
+            self.names.named.push((role, listen));
+        }
+        Ok(())
+    }
+
+    /// Where the missing listeners of this role will listen.
+    fn missing_urls(&self, role: ListenRole) -> impl Iterator<Item = ListenUrl> {
+        let missing = self.names.missing.iter();
+        let of_role = missing.filter(move |(other, _)| *other == role);
+        of_role.map(|(_, listen)| listen.url())
+    }
+
+    /// The host names of the HTTP listeners, for which more addresses may appear.
+    pub(crate) fn listen_names(&self) -> impl Iterator<Item = &str> {
+        let all = self.names.named.iter().chain(&self.names.missing);
+        let http = all.filter(|(role, _)| *role != ListenRole::Dns);
+        http.filter_map(|(_, listen)| listen.changeable_name())
+    }
+
+    /// `--etcd-listen`.
+    pub(crate) fn etcd_urls(&self) -> impl Iterator<Item = ListenUrl> {
+        let missing = self.missing_urls(ListenRole::Clients);
+        self.etcd_listen.iter().copied().chain(missing)
+    }
+
     /// `--listen`, then `--etcd-listen`.
     pub(crate) fn listen_urls(&self) -> impl Iterator<Item = ListenUrl> {
         let own = ListenUrl {
             address: self.listen,
             tls: self.listen_tls,
         };
-        [own].into_iter().chain(self.etcd_listen.iter().copied())
+        [own].into_iter().chain(self.etcd_urls())
     }
 
     /// The client listen URLs, followed by `--listen-metrics-urls`.
     pub(crate) fn all_urls(&self) -> impl Iterator<Item = ListenUrl> {
         self.listen_urls()
             .chain(self.listen_metrics_urls.iter().copied())
+            .chain(self.missing_urls(ListenRole::Probes))
     }
 
     /// Validates `--etcd-range`, which dedicates a port to one range. A mistyped port must be an
@@ -68,6 +163,7 @@ impl NodeOptions {
         let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());
         let urls = urls.chain(checked.urls.get(&self.id).cloned());
         let hosts = urls.map(|url| url.host().to_string());
+        let hosts = hosts.chain(self.listen_names().map(str::to_string));
         hosts.chain(self.allowed_hosts.iter().cloned()).collect()
     }
 

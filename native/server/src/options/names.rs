@@ -1,5 +1,6 @@
 //! Options for cluster discovery and the DNS server.
 
+use super::{Listen, ListenRole};
 use raftwerk_node::admission::StartFlags;
 use std::net::SocketAddr;
 
@@ -22,6 +23,10 @@ pub struct NameOptions {
     pub created_cluster: bool,
     /// `--dns`.
     pub dns: Option<SocketAddr>,
+    /// The listeners whose addresses this host lacked at the start. No other option includes them.
+    pub missing: Vec<(ListenRole, Listen)>,
+    /// The other listeners that have a host name, with the addresses that it had at the start.
+    pub named: Vec<(ListenRole, Listen)>,
     /// Warnings from resolving the listen addresses.
     pub warnings: Vec<String>,
 }

@@ -1,7 +1,7 @@
 //! Validates the TLS options, loads certificates, and warns about insecure configurations.
 
 use super::{ListenUrl, NodeOptions, ValidOptions};
-use crate::logging;
+use crate::{logging, wait};
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::tls::{Sources, Tls, TlsOptions};
 use raftwerk_wire::ids::NodeId;
@@ -9,12 +9,6 @@ use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use tracing::warn;
-
-/// While a certificate is not valid yet, it is checked every second, with a warning once a minute.
-const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const CLOCK_CHECKS_PER_WARNING: u64 = 60;
 
 impl NodeOptions {
     /// Whether peers can connect to `--listen` with TLS.
@@ -121,17 +115,13 @@ impl NodeOptions {
 
     /// Waits while a certificate is not valid yet, as on a host that has not set its clock.
     pub(crate) async fn wait_for_valid_certificates(&self) {
-        let mut checks = 0;
-        while let Some(err) = self.tls.not_yet_valid(self.accepts_peer_tls()) {
-            if checks % CLOCK_CHECKS_PER_WARNING == 0 {
-                warn!(
-                    parent: &logging::node(self.id),
-                    "{err}. Waiting until it is valid; correct the clock, or replace the file"
-                );
-            }
-            checks += 1;
-            tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
-        }
+        let check = async || match self.tls.not_yet_valid(self.accepts_peer_tls()) {
+            Some(err) => Err(format!(
+                "{err}. Waiting until it is valid; correct the clock, or replace the file"
+            )),
+            None => Ok(()),
+        };
+        wait::indefinitely(&logging::node(self.id), check).await;
     }
 
     /// Loads the certificates, if the node needs any.

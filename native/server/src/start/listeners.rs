@@ -1,6 +1,6 @@
 //! Opens the listening sockets of a node.
 
-use crate::options::{ListenUrl, NodeOptions};
+use crate::options::{ListenRole, ListenUrl, NodeOptions};
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::listener::Listener;
 use raftwerk_net::listener::ListenerPolicy;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// # Errors
 /// The address is in use, or not allowed.
 pub fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
-    bind(address, "--listen")
+    bind(address, ListenRole::Node)
 }
 
 /// Returns the main socket, then those of `--etcd-listen` and `--listen-metrics-urls`. Updates
@@ -26,14 +26,12 @@ pub fn open(
 ) -> Result<Vec<Listener>, NodeError> {
     let (socket, address) = adopt(primary)?;
     options.listen = address;
-    let primary_policy = ListenerPolicy {
-        accepts_plaintext: !options.listen_tls,
-        accepts_plaintext_clients: !options.tls.require_client_cert,
-        tls: tls.filter(|_| options.accepts_peer_tls()).cloned(),
-        ..ListenerPolicy::OPEN
-    };
-    let mut listeners = vec![(socket, primary_policy)];
-    listeners.extend(open_extra(&mut options.etcd_listen, "--etcd-listen", tls)?);
+    let mut listeners = vec![(socket, node_policy(options, tls))];
+    listeners.extend(open_extra(
+        &mut options.etcd_listen,
+        ListenRole::Clients,
+        tls,
+    )?);
     listeners.extend(open_for_probes(&mut options.listen_metrics_urls, tls)?);
     Ok(listeners)
 }
@@ -43,17 +41,13 @@ pub(crate) fn open_for_probes(
     listed: &mut [ListenUrl],
     tls: Option<&Arc<Tls>>,
 ) -> Result<Vec<Listener>, NodeError> {
-    let mut all = open_extra(listed, "--listen-metrics-urls", tls)?;
-    for (_, policy) in &mut all {
-        policy.probes_only = true;
-    }
-    Ok(all)
+    open_extra(listed, ListenRole::Probes, tls)
 }
 
 /// Binds additional sockets, which do not accept peer connections.
 fn open_extra(
     listed: &mut [ListenUrl],
-    flag: &str,
+    role: ListenRole,
     tls: Option<&Arc<Tls>>,
 ) -> Result<Vec<Listener>, NodeError> {
     // An address that is given with both protocols has one socket.
@@ -63,22 +57,49 @@ fn open_extra(
     }
     let mut listeners = Vec::new();
     for (requested, urls) in sockets {
-        let (socket, address) = adopt(bind(requested, flag)?)?;
+        let (socket, address) = bind_async(requested, role)?;
         // The requested port may have been 0, so record the one that was bound.
         let same = listed.iter_mut().filter(|url| url.address == requested);
         same.for_each(|url| url.address = address);
-        let policy = ListenerPolicy {
-            accepts_nodes: false,
-            accepts_plaintext: urls.iter().any(|url| !url.tls),
-            tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
-            ..ListenerPolicy::OPEN
-        };
-        listeners.push((socket, policy));
+        listeners.push((socket, client_policy(role, &urls, tls)));
     }
     Ok(listeners)
 }
 
-fn bind(address: SocketAddr, flag: &str) -> Result<TcpListener, NodeError> {
+pub fn node_policy(options: &NodeOptions, tls: Option<&Arc<Tls>>) -> ListenerPolicy {
+    ListenerPolicy {
+        accepts_plaintext: !options.listen_tls,
+        accepts_plaintext_clients: !options.tls.require_client_cert,
+        tls: tls.filter(|_| options.accepts_peer_tls()).cloned(),
+        ..ListenerPolicy::OPEN
+    }
+}
+
+/// The policy of an additional socket, which serves these `urls`.
+pub fn client_policy(
+    role: ListenRole,
+    urls: &[ListenUrl],
+    tls: Option<&Arc<Tls>>,
+) -> ListenerPolicy {
+    ListenerPolicy {
+        accepts_nodes: false,
+        probes_only: role == ListenRole::Probes,
+        accepts_plaintext: urls.iter().any(|url| !url.tls),
+        tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
+        ..ListenerPolicy::OPEN
+    }
+}
+
+/// Returns the socket, and the address that it is bound to.
+pub fn bind_async(
+    address: SocketAddr,
+    role: ListenRole,
+) -> Result<(tokio::net::TcpListener, SocketAddr), NodeError> {
+    adopt(bind(address, role)?)
+}
+
+fn bind(address: SocketAddr, role: ListenRole) -> Result<TcpListener, NodeError> {
+    let flag = role.flag();
     raftwerk_net::listener::bind(address).map_err(|error| {
         NodeError::Listen(format!(
             "cannot listen on {address}: {error}. Choose another address with {flag}"
