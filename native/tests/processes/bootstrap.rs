@@ -1,6 +1,7 @@
 //! Clusters that one node creates with `--bootstrap`, and that others join without further flags.
 
 mod mistakes;
+mod rollback;
 mod turnover;
 
 use crate::common::members::{Learners, STABLE_TIMING, Voters, wait_for_members};
