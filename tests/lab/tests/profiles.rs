@@ -211,6 +211,13 @@ fn nodes_bootstrap_join_leave_and_lose_disks() {
     assert_counters_reach("joining", AtLeast(2), rare);
 }
 
+#[test]
+fn disks_are_rolled_back_and_names_move() {
+    let names = "site.sole_voter_rollbacks site.member_rollbacks site.rollbacks_without_voters
+        site.newer_logs site.clusters_shrunk site.stale_lookups site.requests_lost";
+    assert_counters_reach("joining", AtLeast(2), names);
+}
+
 /// A second cluster may serve at an address that no member guards. The check decides that by the
 /// same reasoning as the server, so a mistake in both would show only as more exemptions.
 #[test]
