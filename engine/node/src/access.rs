@@ -5,10 +5,12 @@
 //! [`freshness`](crate::freshness) keeps those decisions current. Authentication needs cryptography and a
 //! clock, so it is left to the API.
 
+mod grants;
 mod permissions;
 
 pub use permissions::{Caller, Permission, Permissions};
 
+use grants::GrantCache;
 use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +34,10 @@ pub struct Access {
     pub roles: BTreeMap<String, Vec<Permission>>,
     /// The token signing key. It is regenerated whenever authentication is enabled.
     pub secret: Secret,
+    /// Built from `roles` on first use. Once a caller has been checked, only [`Access::change`] may
+    /// change them.
+    #[serde(skip)]
+    grants: GrantCache,
 }
 
 /// A user.
@@ -195,6 +201,7 @@ impl Access {
             }
         }
         self.revision = next_revision;
+        self.grants = GrantCache::default();
         Ok(())
     }
 

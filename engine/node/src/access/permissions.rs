@@ -1,11 +1,13 @@
 //! Permission checks. A [`Caller`] holds no permissions itself: each check looks them up, so an open
 //! stream loses access as soon as its user does.
 
+use super::grants::Grants;
 use super::{Access, ROOT, User};
 use raftwerk_kv::{Command, KeyValue, Keys, Operation, Payload, Store, Transaction};
 use raftwerk_wire::access::{AccessError, PermissionType};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
+use std::sync::Arc;
 
 /// The identity behind a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,8 +47,8 @@ pub struct Permission {
 pub enum Permissions<'a> {
     /// The caller has the `root` role, or authentication is disabled.
     All,
-    /// The user's name, and the permissions of all its roles in key order.
-    Only(&'a str, Vec<&'a Permission>),
+    /// The user's name, and what its roles permit.
+    Only(&'a str, Arc<Grants>),
 }
 
 type CheckResult = Result<(), AccessError>;
@@ -86,23 +88,7 @@ impl Access {
         if roles.contains(ROOT) {
             return Ok(Permissions::All);
         }
-        let mut all: Vec<_> = roles
-            .iter()
-            .filter_map(|role| self.roles.get(role))
-            .flatten()
-            .collect();
-        all.sort_by_key(|permission| &permission.key);
-        Ok(Permissions::Only(name, all))
-    }
-}
-
-/// The first key after the keys that a permission covers, or `None` if it is unbounded.
-fn exclusive_end(permission: &Permission) -> Option<Vec<u8>> {
-    // As in etcd, an empty end covers one key, and a single zero byte is unbounded.
-    match permission.end[..] {
-        [] => Some([&permission.key[..], &[0]].concat()),
-        [0] => None,
-        _ => Some(permission.end.clone()),
+        Ok(Permissions::Only(name, self.grants.get(roles, &self.roles)))
     }
 }
 
@@ -153,52 +139,20 @@ impl Permissions<'_> {
     }
 
     /// The first key at or after `from` that the caller may not access.
-    fn first_denied(&self, right: PermissionType, from: &[u8]) -> Option<Vec<u8>> {
-        let Permissions::Only(_, permissions) = self else {
-            return None;
-        };
-        if right == PermissionType::ReadWrite {
-            let each = [PermissionType::Read, PermissionType::Write]
-                .map(|right| self.first_denied(right, from));
-            return each.into_iter().flatten().min();
+    fn first_denied<'a>(&'a self, right: PermissionType, from: &'a [u8]) -> Option<&'a [u8]> {
+        match self {
+            Permissions::All => None,
+            Permissions::Only(_, grants) => grants.first_denied(right, from),
         }
-        // The first key not yet known to be covered. The smallest valid key is a single zero byte.
-        let mut cursor = from.max(&[0]).to_vec();
-        for permission in permissions {
-            if permission.key > cursor {
-                break;
-            }
-            if [right, PermissionType::ReadWrite].contains(&permission.right) {
-                // An unbounded permission covers all remaining keys, so `?` returns that none is
-                // denied.
-                cursor = cursor.max(exclusive_end(permission)?);
-            }
-        }
-        Some(cursor)
     }
 
     /// The parts of an interval that may be read, in order and without overlaps.
     #[must_use]
     pub fn readable(&self, keys: &Keys) -> Vec<Keys> {
-        let Permissions::Only(_, permissions) = self else {
-            return vec![keys.clone()];
-        };
-        // `cursor` is the first key after the parts found so far.
-        let mut parts = Vec::new();
-        let mut cursor = Vec::new();
-        for permission in permissions
-            .iter()
-            .filter(|permission| permission.right != PermissionType::Write)
-        {
-            let first = Payload::from(permission.key.as_slice().max(&cursor));
-            let Some(end) = exclusive_end(permission) else {
-                parts.extend(Keys::From(first).overlap(keys));
-                break;
-            };
-            parts.extend(Keys::Between(first, end[..].into()).overlap(keys));
-            cursor = cursor.max(end);
+        match self {
+            Permissions::All => vec![keys.clone()],
+            Permissions::Only(_, grants) => grants.readable(keys),
         }
-        parts
     }
 
     /// Checks access to one key.
@@ -236,8 +190,8 @@ impl Permissions<'_> {
         right: PermissionType,
         next: impl Fn(&[u8]) -> Option<&'k Payload>,
     ) -> CheckResult {
-        let mut from = Vec::new();
-        while let Some(key) = next(&from)
+        let mut from = &[][..];
+        while let Some(key) = next(from)
             && let Some(denied) = self.first_denied(right, key)
         {
             // `denied` is the first inaccessible key at or after `key`, so `key` is accessible if
@@ -327,7 +281,7 @@ mod tests {
         }
         // The migration has set the key aside, but Ada, who has no permissions, is still rejected.
         assert_eq!(store.keys_of_lease(lease).count(), 0);
-        let ada = Permissions::Only("ada", Vec::new());
+        let ada = Permissions::Only("ada", Grants::of([]).into());
         assert!(ada.change_lease(lease, &store).is_err());
         assert!(Permissions::All.change_lease(lease, &store).is_ok());
     }
@@ -360,6 +314,36 @@ mod tests {
         }
     }
 
+    #[test]
+    fn change_of_a_role_reaches_a_user_who_was_checked_before() {
+        use crate::access::Change;
+        let mut access = Access {
+            enabled: true,
+            ..Access::default()
+        };
+        let ada = Caller::User("ada".into(), 1);
+        for (change, may_write_key) in [
+            (Change::AddUser("ada".into(), None), false),
+            (Change::AddRole("app".into()), false),
+            (Change::GrantRole("ada".into(), "app".into()), false),
+            (
+                Change::GrantPermission("app".into(), may_write(1, None)),
+                true,
+            ),
+            (
+                Change::RevokePermission("app".into(), vec![1], Vec::new()),
+                false,
+            ),
+        ] {
+            access.change(change).unwrap();
+            let check = access
+                .permissions(&ada)
+                .unwrap()
+                .key(PermissionType::Write, &[1].into());
+            assert_eq!(check.is_ok(), may_write_key);
+        }
+    }
+
     fn may_write(key: u8, end: Option<u8>) -> Permission {
         Permission {
             key: vec![key],
@@ -377,7 +361,7 @@ mod tests {
         ) {
             granted.sort_unstable();
             let permissions = Vec::from_iter(granted.iter().map(|(key, end)| may_write(*key, *end)));
-            let checker = Permissions::Only("ada", permissions.iter().collect());
+            let checker = Permissions::Only("ada", Grants::of(&permissions).into());
             let keys = Vec::from_iter(keys.into_iter().map(Payload::from));
             let searches = std::cell::Cell::new(0);
             let result = checker.check_each_key(PermissionType::Write, |from| {
@@ -407,7 +391,7 @@ mod tests {
                 *reads && *key <= byte && end.is_some_and(|end| end == 0 || byte < end)
             });
             let keys = Keys::Between([first].into(), [first + length].into());
-            let allowed = Permissions::Only("ada", permissions.iter().collect()).keys(PermissionType::Read, &keys);
+            let allowed = Permissions::Only("ada", Grants::of(&permissions).into()).keys(PermissionType::Read, &keys);
             prop_assert_eq!(allowed.is_ok(), (first..first + length).all(covered));
         }
     }
