@@ -183,8 +183,7 @@ impl Settings {
         let map = &self.ranges;
         match command {
             Command::SetSettings { value, .. } => {
-                let unused_revision = 0;
-                let next = Settings::read(unused_revision, value).ranges;
+                let next = Summary::read(value).ranges;
                 hides_keys(map, &next, store).then_some(Conflict::RangeOverKeys)
             }
             _ if map.ranges.is_empty() => None,
@@ -198,12 +197,53 @@ impl Settings {
     /// users.
     #[must_use]
     pub fn read(revision: u64, json: &[u8]) -> Settings {
-        let mut locked = Settings::default();
-        locked.access.enabled = true;
-        Settings {
-            revision,
-            ..serde_json::from_slice(json).unwrap_or(locked)
+        match serde_json::from_slice(json) {
+            Ok(settings) => Settings {
+                revision,
+                ..settings
+            },
+            Err(_) => Settings::read_ranges(revision, json),
         }
+    }
+
+    /// Parses only the ranges, which is much faster if there are many users. The result admits the same
+    /// entries as that of [`Settings::read`], and no caller.
+    pub(crate) fn read_ranges(revision: u64, json: &[u8]) -> Settings {
+        let mut locked = Settings {
+            revision,
+            ranges: Summary::read(json).ranges,
+            ..Settings::default()
+        };
+        locked.access.enabled = true;
+        locked
+    }
+
+    /// Whether these settings enable authentication. It parses no user or role.
+    pub(crate) fn enable_authentication(json: &[u8]) -> bool {
+        Summary::read(json).access.enabled
+    }
+}
+
+/// The fields that are read from every entry, even if it loses its comparison.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Summary {
+    access: AccessSummary,
+    ranges: RangeMap,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct AccessSummary {
+    enabled: bool,
+}
+
+impl Summary {
+    fn read(json: &[u8]) -> Summary {
+        serde_json::from_slice(json).unwrap_or_else(|_| Summary {
+            access: AccessSummary { enabled: true },
+            ranges: RangeMap::default(),
+        })
     }
 }
 

@@ -93,7 +93,7 @@ pub fn permissions_changed(caller: &Caller, before: &Settings, now: &Settings) -
 pub fn enabling_revision(entry: &[u8]) -> Option<u64> {
     if Request::sets_settings(entry)
         && let Command::SetSettings { expect, value } = Request::decode(entry).ok()?.command
-        && Settings::read(0, &value).access.enabled
+        && Settings::enable_authentication(&value)
     {
         // The command replaces the settings of revision `expect`.
         return Some(expect.saturating_add(1));

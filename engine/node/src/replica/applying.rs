@@ -29,7 +29,16 @@ impl<C> Replica<C> {
     ///
     /// # Panics
     /// If `to` is not [`applicable`](Self::applicable), or a snapshot has to be installed first.
-    pub(crate) fn apply(&mut self, now: Time, mut to: Index, host: &mut impl Host) {
+    pub(crate) fn apply(&mut self, now: Time, to: Index, host: &mut impl Host) {
+        let before = Settings::revision_in(&self.store);
+        self.apply_entries(now, to, host);
+        if Settings::revision_in(&self.store) != before {
+            load_settings(&mut self.settings, &self.store);
+        }
+    }
+
+    /// Each change of the settings contains all users, so this keeps only their ranges up to date.
+    fn apply_entries(&mut self, now: Time, mut to: Index, host: &mut impl Host) {
         assert!(to <= self.applicable && !self.is_installing());
         if self.halted.is_some() {
             return;
@@ -68,8 +77,11 @@ impl<C> Replica<C> {
                 }
                 let before = Settings::revision_in(&self.store);
                 let result = execute(&mut self.store, index.0, command, decoded, host);
-                if Settings::revision_in(&self.store) != before {
-                    load_settings(&mut self.settings, &self.store);
+                if let Some((revision, json)) = self.store.settings()
+                    && *revision != before
+                    && let Some(settings) = &mut self.settings
+                {
+                    *settings = Arc::new(Settings::read_ranges(*revision, json));
                 }
                 host.applied(&self.store, command, &result);
                 if matches!(result, CommandResult::Malformed) {
