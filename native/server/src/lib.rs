@@ -101,6 +101,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     };
     let mut node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
     systemd::notify_ready(&span);
+    systemd::notify_status(&span, "");
     let monitor = node.monitor(options.clone());
     if let Some(warning) = file_limit_warning {
         warn!(parent: &span, "{warning}");

@@ -6,9 +6,13 @@
 use super::{Caller, MAIN, Node, Output, Recipient};
 use crate::admission::{Admission, Meeting, NewerLog, PeerDiskIds, Tenure};
 use crate::replica::{Replica, ReplicaInput};
+use raftwerk_core::trace::Role;
 use raftwerk_core::{EntryBody, Index, LogId, Span, Term, Time};
 use raftwerk_kv::{Command, Request};
 use raftwerk_wire::ids::{GroupId, NodeId};
+
+/// How many heartbeats of a former leader a range's sole voter waits for, once its peers are connected.
+const RANGE_HEARTBEATS: u64 = 5;
 
 impl<C: Caller> Node<C> {
     /// The node's admission state.
@@ -43,11 +47,18 @@ impl<C: Caller> Node<C> {
         mut replica: Box<Replica<Recipient>>,
     ) {
         let view = replica.raft().view();
-        // The node creates a range's replica only once, so a new one has no former peers.
-        let contact_time = if group != MAIN && view.term() == Term(0) {
+        let is_new = view.term() == Term(0);
+        let leads_main = || self[MAIN].raft().view().role() == Role::Leader;
+        let contact_time = if group == MAIN {
+            self.admission.origin.contact_time()
+        } else if is_new && leads_main() {
+            // Any other node may be replaying the creation of a range that has grown since.
             Span(0)
         } else {
-            self.admission.origin.contact_time()
+            // Only a message of the range itself shows its newer log.
+            let heartbeat = view.config().timing.heartbeat;
+            let connected_at = self.admission.started_at + self.admission.origin.contact_time();
+            Span(connected_at.since(now).0 + RANGE_HEARTBEATS * heartbeat.0)
         };
         let newer_log = self.admission.newer_log(group, view.id());
         replica.await_former_peers(now, contact_time, newer_log);

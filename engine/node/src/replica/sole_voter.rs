@@ -25,7 +25,8 @@
 //! | An introduction          | Its `commitIndex`        | Nothing commits without the sole voter         |
 //!
 //! A connection or a higher term proves nothing, because a removed member can have both. Nor does a
-//! learner's last entry, which a leader sends before its own fsync.
+//! learner's last entry, which a leader sends before its own fsync. One false alarm remains: the leader
+//! that removed itself campaigns again with uncommitted entries, and is switched off before it wins.
 
 use super::Replica;
 use raftwerk_core::trace::{Role, Timer};

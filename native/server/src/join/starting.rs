@@ -172,4 +172,8 @@ impl Starting for Process<Preparing<'_>> {
     fn notify_ready(&self) {
         systemd::notify_ready(&logging::node(self.options.id));
     }
+
+    fn notify_waiting(&self, reason: &str) {
+        systemd::notify_status(&logging::node(self.options.id), reason);
+    }
 }

@@ -1,6 +1,6 @@
 //! Validates the TLS options, loads certificates, and warns about insecure configurations.
 
-use super::{ListenUrl, NodeOptions, ValidOptions};
+use super::{ListenRole, ListenUrl, NodeOptions, ValidOptions};
 use crate::{logging, wait};
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::tls::{Sources, Tls, TlsOptions};
@@ -183,11 +183,18 @@ impl NodeOptions {
     /// Whether every client can bypass authentication by posing as a node: clients and peers share
     /// a plaintext address on a network that is not declared trusted.
     pub(super) fn lets_clients_pose_as_nodes(&self) -> bool {
-        let has_client_port = self.listen_urls().any(|url| url.address != self.listen);
-        !(self.listen_tls
-            || self.listen.ip().is_loopback()
-            || has_client_port
-            || self.api.trusted_network)
+        let has_client_port = self
+            .etcd_listen
+            .iter()
+            .any(|url| url.address != self.listen);
+        // A name that resolves to loopback now may get a network address later.
+        let has_name = self
+            .names
+            .named
+            .iter()
+            .any(|(role, _)| *role == ListenRole::Node);
+        let is_local = self.listen.ip().is_loopback() && !has_name;
+        !(self.listen_tls || is_local || has_client_port || self.api.trusted_network)
     }
 
     /// A warning if other machines can reach this node and it lacks TLS or authentication.

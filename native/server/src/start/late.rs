@@ -68,10 +68,8 @@ impl LateListeners {
             {
                 let mut problems = problems.lock();
                 match result {
-                    Err(reason) if seen.is_empty() => {
-                        problems.insert(key, missing_problem(role, listen, &reason));
-                    }
-                    _ => _ = problems.remove(&key),
+                    Err(reason) => _ = problems.insert(key, missing_problem(role, listen, &reason)),
+                    Ok(()) => _ = problems.remove(&key),
                 }
                 let problems = problems.values().cloned().collect();
                 self.api.report(LISTENER_MISSING, problems);
@@ -94,7 +92,12 @@ impl LateListeners {
     ) -> Result<(), String> {
         let listen = values[0].clone();
         let found = spawn_blocking(|| listen.find_local()).await;
-        let found = found.map_err(|err| err.to_string())??;
+        let found = match found.map_err(|err| err.to_string())? {
+            Ok(found) => found,
+            Err(reason) if seen.is_empty() => return Err(reason),
+            // The sockets work without the name.
+            Err(_) => return Ok(()),
+        };
         let mut new = found.addresses().to_vec();
         new.retain(|address| !seen.contains(address));
         if let Some(&address) = new.first() {

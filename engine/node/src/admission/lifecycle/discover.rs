@@ -66,6 +66,9 @@ impl Lifecycle {
                 }
                 if reason != last_logged && (self.expect.is_some() || waited >= QUIET_PERIOD) {
                     network.info(&reason);
+                    if discovery.waits_indefinitely() {
+                        host.notify_waiting(&reason);
+                    }
                     last_logged = reason;
                 }
                 network.sleep(ROUND_INTERVAL).await;

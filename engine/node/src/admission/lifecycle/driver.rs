@@ -119,6 +119,9 @@ pub trait Starting: Directory {
     /// Tells the service manager that the start is complete. The search has no deadline, and the
     /// nodes that it waits for may be started only after this one.
     fn notify_ready(&self);
+
+    /// Tells it what such a search waits for.
+    fn notify_waiting(&self, reason: &str);
 }
 
 /// A process that runs a node.

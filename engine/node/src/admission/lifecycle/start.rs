@@ -3,7 +3,9 @@
 use super::driver::{Network, Starting};
 use super::{Exit, JOIN_TIMEOUT, Lifecycle, RETRY_DELAY, is_removal_committed, prepare_rejoin};
 use crate::admission::joining::{Assignment, JoinState, check_id, leader_url};
-use crate::admission::{Locations, MoveCheck, MoveVerdict, REMOVED, StartPlan, dated_cluster_id};
+use crate::admission::{
+    Locations, MoveCheck, MoveVerdict, REMOVED, StartPlan, dated_cluster_id, is_same_address,
+};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raftwerk_core::ClusterId;
@@ -91,12 +93,14 @@ impl Lifecycle {
         };
         host.search(async |network| {
             if locations.is_copy {
-                network.warn(&format!(
+                let reason = format!(
                     "{}. It waits for a leader, to rejoin under a new ID. If the cluster has \
                      permanently lost its quorum, it needs `raftwerk recover`",
                     self.describe_copy(identity)
-                ));
+                );
+                network.warn(&reason);
                 host.notify_ready();
+                host.notify_waiting(&reason);
             }
             let leader = loop {
                 let mut survey = network.survey(&check.addresses).await;
@@ -133,12 +137,8 @@ impl Lifecycle {
         host: &H,
     ) -> Result<Assignment, H::Error> {
         // All nodes may be started with the same list.
-        let mut urls = Vec::from_iter(
-            self.join
-                .iter()
-                .map(|url| url.trim_end_matches('/').to_string()),
-        );
-        urls.retain(|url| url != self.url.trim_end_matches('/'));
+        let mut urls = self.join.clone();
+        urls.retain(|url| !is_same_address(url, &self.url));
         if urls.is_empty() {
             let message = "--join lists only this node; specify existing cluster members";
             return Err(Exit::Flags(message.to_string()).into());

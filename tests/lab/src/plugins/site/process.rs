@@ -225,6 +225,8 @@ impl Starting for Driver {
     }
 
     fn notify_ready(&self) {}
+
+    fn notify_waiting(&self, _: &str) {}
 }
 
 impl Running for Driver {
