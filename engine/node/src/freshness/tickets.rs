@@ -223,10 +223,8 @@ mod tests {
 
     /// Ada and Amy may write the keys from `a` to `m`, and Zoe those from `m` to `z`.
     fn access() -> Access {
-        let mut access = Access {
-            enabled: true,
-            ..Access::default()
-        };
+        let mut access = Access::default();
+        access.enabled = true;
         for (name, key, end) in [("ada", "a", "n"), ("amy", "a", "n"), ("zoe", "m", "zz")] {
             let permission = Permission {
                 key: key.into(),
