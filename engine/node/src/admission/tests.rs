@@ -482,7 +482,14 @@ fn commit_index_counts_only_from_a_peer_of_this_directory() {
     let ours = hello(1, 11);
     let introduction = |disk| {
         let mut seen = Locations::default();
-        seen.on_start(&hello(1, disk), &[], 0);
+        seen.on_start(
+            &PeerHello {
+                disk,
+                ..hello(1, 11)
+            },
+            &[],
+            0,
+        );
         Introduction {
             cluster: ours.cluster.to_string(),
             commit: 9,
@@ -490,11 +497,11 @@ fn commit_index_counts_only_from_a_peer_of_this_directory() {
             ..Introduction::default()
         }
     };
-    assert_eq!(introduction(11).commit_for(&ours), Some(Index(9)));
-    assert_eq!(introduction(12).commit_for(&ours), None);
+    assert_eq!(introduction(ours.disk).commit_for(&ours), Some(Index(9)));
+    assert_eq!(introduction(ours.disk + 1).commit_for(&ours), None);
     let other_cluster = Introduction {
         cluster: dated_cluster_id(0, 0).to_string(),
-        ..introduction(11)
+        ..introduction(ours.disk)
     };
     assert_eq!(other_cluster.commit_for(&ours), None);
 }
