@@ -4,6 +4,7 @@ use super::driver::{Network, Starting};
 use super::{Exit, JOIN_TIMEOUT, Lifecycle, follow};
 use crate::admission::joining::{Assignment, Discovery, JoinDecision, JoinState};
 use raftwerk_core::{ClusterId, Span};
+use raftwerk_wire::ids::NodeId;
 
 /// The delay between rounds.
 const ROUND_INTERVAL: Span = Span::millis(200);
@@ -105,7 +106,7 @@ async fn round<H: Starting>(
             for index in indexes {
                 let address = &survey.addresses[index];
                 let status = &survey.round.members[index];
-                match network.reserve_id(address).await {
+                match reserve_id(network, address, &status.cluster).await {
                     Ok(id) => return Ok(Round::Assigned(Assignment::new(id, status))),
                     Err(err) => {
                         let cluster = &status.cluster;
@@ -117,4 +118,18 @@ async fn round<H: Starting>(
             Round::Waiting(failure)
         }
     })
+}
+
+/// Another cluster may have taken over the address since the survey, and its IDs are not free here.
+async fn reserve_id<N: Network>(
+    network: &N,
+    member: &N::Address,
+    cluster: &str,
+) -> Result<NodeId, String> {
+    let id = network.reserve_id(member).await?;
+    let responder = network.status(member).await?.cluster;
+    if responder != cluster {
+        return Err(format!("it now belongs to cluster {responder}"));
+    }
+    Ok(id)
 }
