@@ -317,6 +317,17 @@ impl Locations {
             self.remember(member.clone());
             self.evict_former(&needed);
         }
+        // Another member may have used the address while this peer was stopped. The peer is there
+        // now, so that member's departure has not released it.
+        if let Some(location) = &theirs.location
+            && let Some(last) = self.former_at(&location.url)
+            && last.node != theirs.node
+        {
+            let visited_at = last.arrived_at;
+            if let Some(seen) = self.peers.get_mut(&theirs.node) {
+                seen.arrived_at = seen.arrived_at.max(visited_at);
+            }
+        }
         if self.predecessor.is_none() {
             let offered = theirs.predecessor.clone();
             self.predecessor = offered.filter(|offered| {
