@@ -3,6 +3,7 @@
 //! Raft cannot survive every rollback, so the operator makes only those that the manual covers:
 //!
 //! - The node returns at its usual address, and its peers can reach it.
+//! - The image has the node's current ID or a removed one, and no peer was rolled back since it was taken.
 //! - Either the other voters have a leader and a quorum with everything that the node acknowledged.
 //!   Then no write is lost, no other node halts, and the node catches up or gets replaced.
 //! - Or the node was the only voter, and a learner has committed entries that the image lacks. Then it
@@ -123,6 +124,18 @@ impl Site {
         }
         let images = &self.hosts[host].images;
         let image = images[self.rng.below(images.len() as u64) as usize].clone();
+        let is_member = |(id, _)| {
+            let members = self.leader().and_then(|leader| leader.members.as_ref());
+            members.is_some_and(|members| members.contains(&id))
+        };
+        if image.identity != self.hosts[host].directory().identity
+            && image.identity.is_some_and(is_member)
+        {
+            return Ok(());
+        }
+        for other in (0..self.size).filter(|other| *other != host) {
+            self.hosts[other].images.clear();
+        }
         let was_alone = is_alone(&image);
         let name = if was_alone {
             "site.sole_voter_rollbacks"
@@ -181,7 +194,8 @@ impl Site {
         }
         self.wait_until_steady()?;
         let ids = Vec::from_iter((0..3).flat_map(|host| Some(self.server(host)?.hello.node)));
-        if ids.len() < 3 || !self.can_spare(2) {
+        let members = self.leader().and_then(|leader| leader.members.as_ref());
+        if ids.len() < 3 || members.is_none_or(|members| members.len() != 3) || !self.can_spare(2) {
             return Ok(());
         }
         self.log("the cluster shrinks to one voter");
