@@ -32,6 +32,8 @@ pub struct Monitor {
     is_join_confirmed: bool,
     /// The other cluster that was last found through `--join`.
     other_cluster: Option<String>,
+    /// The commit index of the first leader that responded in this run.
+    leader_commit: Option<u64>,
 }
 
 fn is_settled(local: &Status) -> bool {
@@ -64,10 +66,13 @@ impl Monitor {
             return None;
         }
         self.last_round = Some(now);
-        // A learner holds no election, so nothing else corrects its view after a removal.
+        // Only an election corrects a node's view after a removal. A learner holds none. Nor does a
+        // voter on an old disk, which hears from its leader and gets no entries.
         let mut members = local.members.iter();
         let is_voter = members.any(|member| member.id == local.node && member.kind == "voter");
-        let leader = leader_url(local).filter(|_| !is_voter);
+        let is_current = local.leader == Some(local.node)
+            || self.leader_commit.is_some_and(|seen| local.commit >= seen);
+        let leader = leader_url(local).filter(|_| !(is_voter && is_current));
         let join = if self.is_join_confirmed { &[] } else { join };
         Some((join.to_vec(), Vec::from_iter(leader)))
     }
@@ -96,6 +101,10 @@ impl Monitor {
         }
         if all.iter().any(is_peer) {
             self.alone_since = None;
+        }
+        let mut peers = all.iter().filter(|status| is_peer(status));
+        if let Some(leader) = peers.find(|status| status.leader == Some(status.node)) {
+            self.leader_commit.get_or_insert(leader.commit);
         }
         all.iter()
             .rposition(|status| is_peer(status) && has_removed(status, local.node))

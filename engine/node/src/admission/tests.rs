@@ -373,6 +373,22 @@ fn isolated_node_says_what_to_do_until_a_member_responds() {
     assert_eq!(monitor.problem(after(31), &local), None);
 }
 
+#[test]
+fn voter_asks_its_leader_until_it_has_caught_up_once() {
+    let at = |node, commit| {
+        let mut status = status(OURS, node);
+        status.members[0].kind = "voter".to_string();
+        Status { commit, ..status }
+    };
+    let mut monitor = Monitor::default();
+    for (round, (own, is_asked)) in (0..).zip([(4, true), (4, true), (9, false)]) {
+        let local = at(1, own);
+        let asked = monitor.addresses(after(5 * round), &local, &[], Vec::new());
+        assert_eq!(asked.unwrap().1, Vec::from_iter(is_asked.then(|| url(2))));
+        monitor.on_round(&local, &[], &[at(2, 9 + round)]);
+    }
+}
+
 /// No respondent has seen the learner at this node's URL, or has applied the self-healing setting.
 #[test]
 fn learner_id_is_taken_only_if_all_voters_would_know_it() {
