@@ -226,7 +226,13 @@ impl Site {
             !server(moved)
                 .zip(server(host))
                 .is_some_and(|(moved, member)| {
+                    // A replacement does not speak for an earlier member at its address.
+                    let url = Some(&member.hello.url);
+                    let there = moved.links.ids();
                     moved.links.connection(member.hello.node) == Some(member.id)
+                        && there
+                            .filter(|id| moved.links.url(*id).as_ref() == url)
+                            .all(|id| id == member.hello.node)
                 })
         });
         for index in 0..self.size {

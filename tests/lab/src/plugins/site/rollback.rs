@@ -3,7 +3,8 @@
 //! Raft cannot survive every rollback, so the operator makes only those that the manual covers:
 //!
 //! - The node returns at its usual address, and its peers can reach it.
-//! - The image has the node's current ID or a removed one, and no peer was rolled back since it was taken.
+//! - The image has the node's current ID or a removed one. Since it was taken, no peer was rolled back,
+//!   and no copy or recovered cluster has run.
 //! - Either the other voters have a leader and a quorum with everything that the node acknowledged.
 //!   Then no write is lost, no other node halts, and the node catches up or gets replaced.
 //! - Or the node was the only voter, and a learner has committed entries that the image lacks. Then it
@@ -47,6 +48,11 @@ fn is_alone(dir: &Directory) -> bool {
 impl Site {
     /// Call in each step.
     pub(super) fn take_images(&mut self) {
+        // An image rightly stays out if its ID has run elsewhere since, or its node had yielded.
+        if self.has_superseded {
+            self.hosts.iter_mut().for_each(|host| host.images.clear());
+            return;
+        }
         for host in &mut self.hosts[..self.size] {
             let Some(server) = host.server().filter(|_| host.cluster == self.cluster) else {
                 continue;
