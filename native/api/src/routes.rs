@@ -3,6 +3,8 @@
 mod cors;
 pub(crate) mod middleware;
 pub(crate) mod status;
+#[cfg(test)]
+mod tests;
 
 use crate::encoding::json::json;
 use crate::http::openapi;

@@ -19,6 +19,7 @@ mod probe;
 pub(crate) mod streams;
 mod unread;
 
+pub use admission::is_renewal;
 pub use exchange::Duplex;
 
 use crate::grpc::{self, CallHeaders, Messages, Responses};

@@ -88,7 +88,7 @@ fn is_logged_by_sender(uri: &Uri, headers: &HeaderMap) -> bool {
 }
 
 /// What a request does, as far as its URL tells. `None` if it is not logged.
-fn actions(log: &AuditLog, method: &Method, uri: &Uri) -> Option<Vec<Action>> {
+pub(crate) fn actions(log: &AuditLog, method: &Method, uri: &Uri) -> Option<Vec<Action>> {
     let path = uri.path();
     let query = || QueryParams::read(uri.query().unwrap_or_default()).ok();
     let action = match (method.as_str(), path) {

@@ -31,7 +31,7 @@ use tokio::time::timeout;
 const DIAGNOSTIC_WAIT: Duration = Duration::from_millis(250);
 
 /// The access that a route requires.
-fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
+pub(crate) fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     let Some(route) = path.strip_prefix("/v1/") else {
         // The web UI's page holds no secret. It requires a user anyway, because a browser prompts
         // for a password when it loads a page, but not when it opens a WebSocket.
@@ -71,7 +71,7 @@ pub(crate) struct UnconfirmedSettings(pub u64);
 ///
 /// A write in a client session is excluded. It is retried across elections, and a newly elected
 /// leader cannot tell at first whether the users and roles are current.
-fn detects_outdated_settings(request: &Parts) -> bool {
+pub(crate) fn detects_outdated_settings(request: &Parts) -> bool {
     let path = request.uri.path();
     let query = request.uri.query().unwrap_or_default();
     // Only the default way of updating the settings (a `Follower` read) is skipped, so a GET with
@@ -87,7 +87,7 @@ fn detects_outdated_settings(request: &Parts) -> bool {
 
 /// The kind of read that brings the cluster settings (users and roles) up to date before a request
 /// is admitted. `None` for diagnostics and stale reads, which must also work on an isolated node.
-fn settings_read_path(request: &Parts) -> Option<ReadPath> {
+pub(crate) fn settings_read_path(request: &Parts) -> Option<ReadPath> {
     let has = |parameter| has_parameter(request, parameter);
     match request.uri.path() {
         "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => None,

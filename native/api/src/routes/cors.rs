@@ -65,7 +65,7 @@ fn accept_origin(request: &mut Request<Body>, is_member: bool) -> Option<HeaderV
     headers.remove(header::ORIGIN)
 }
 
-fn is_used_by_pages(path: &str) -> bool {
+pub(super) fn is_used_by_pages(path: &str) -> bool {
     poll::API.contains(&path) || path.strip_prefix('/').is_some_and(console::is_route)
 }
 

@@ -35,13 +35,13 @@ use tokio::time::timeout;
 
 /// Routes whose responses carry the cluster ID. Their clients reconnect, and must notice a replaced
 /// cluster.
-const CLUSTER_ID_ROUTES: [&str; 2] = ["/v1/watch", "/v1/leases"];
+pub(super) const CLUSTER_ID_ROUTES: [&str; 2] = ["/v1/watch", "/v1/leases"];
 
 /// Routes that need no concurrency permit: the etcd JSON gateway (`/v3`, and `/ranges/NAME/v3` for
 /// one shard) and logins. They may wait for an etcd lock or a password hash, and holding a permit
 /// could block the very requests that they wait for. The etcd call limit and the password queue
 /// bound them instead.
-const WITH_OWN_LIMITS: [&str; 3] = ["/v3", "/ranges/", "/v1/tokens"];
+pub(super) const WITH_OWN_LIMITS: [&str; 3] = ["/v3", "/ranges/", "/v1/tokens"];
 
 /// The middleware's state, and the settings for routes that do not use the store.
 pub(crate) struct HttpState {

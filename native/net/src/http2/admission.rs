@@ -108,7 +108,8 @@ impl Admission {
 }
 
 /// Whether a request renews a lease, through the HTTP API or etcd's gateway.
-fn is_renewal(fields: &[Field]) -> bool {
+#[must_use]
+pub fn is_renewal(fields: &[Field]) -> bool {
     let field = |wanted: &[u8]| {
         let found = fields.iter().find(|(name, _)| name == wanted);
         found.map_or(&[][..], |(_, value)| value)

@@ -74,7 +74,8 @@ const PROBE_PATHS: [&str; 6] = [
 ];
 
 /// etcd also has a path for each check of `/livez` and `/readyz`.
-pub(super) fn is_probe(path: &str) -> bool {
+#[must_use]
+pub fn is_probe(path: &str) -> bool {
     PROBE_PATHS.contains(&path) || path.starts_with("/livez/") || path.starts_with("/readyz/")
 }
 
@@ -90,7 +91,7 @@ pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
 }
 
 /// Whether only another node may send this request.
-pub(super) fn is_for_nodes<T>(request: &Request<T>) -> bool {
+pub fn is_for_nodes<T>(request: &Request<T>) -> bool {
     matches!(
         request.uri().path(),
         "/v1/cluster/figures" | "/v1/cluster/ids" | "/v1/peer" | "/v1/propose"

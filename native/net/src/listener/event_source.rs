@@ -14,6 +14,7 @@ pub struct EventSource {
 }
 
 impl EventSource {
+    /// Returns `None` for any other request.
     pub fn of<T>(request: &Request<T>) -> Option<EventSource> {
         if request.uri().path() != "/v1/watch" || request.method() != Method::GET {
             return None;

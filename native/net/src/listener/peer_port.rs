@@ -26,7 +26,8 @@ impl NodesOnly {
         ApiError::new(ErrorKind::NodesOnly, message)
     }
 
-    pub(super) fn admits<T>(request: &Request<T>) -> bool {
+    /// Whether such a port serves a request.
+    pub fn admits<T>(request: &Request<T>) -> bool {
         let path = request.uri().path();
         let is_join = path == "/v1/cluster/members" && request.method() == Method::POST;
         is_for_nodes(request)

@@ -1,0 +1,99 @@
+//! Records how the server treats a request for each route, and for paths that nearly are one.
+//!
+//! A change to `recorded.txt` is a change to who may do what. Run with `RAFTWERK_REWRITE=1` to accept it.
+
+use super::{cors, middleware};
+use crate::auth::audit::AuditLog;
+use crate::auth::login::Credentials;
+use crate::http::{audit, checks, validation};
+use crate::service::users::RequiredAccess;
+use axum::body::Body;
+use axum::http::Request;
+use raftwerk_net::http2;
+use raftwerk_net::listener::{self, EventSource, NodesOnly};
+use raftwerk_net::proxy::ProxyRequest;
+use raftwerk_net::tls::Remote;
+
+const RECORDED: &str = include_str!("recorded.txt");
+
+/// The words that describe the treatment of a request such as `GET /v1/kv`.
+async fn describe(line: &str) -> String {
+    let (method, target) = line.split_once(' ').unwrap();
+    let with_header = |name, value| {
+        let request = Request::builder().method(method).uri(target);
+        request.header(name, value).body(Body::empty()).unwrap()
+    };
+    let request = with_header("accept", "text/event-stream");
+    let (head, _) = with_header("accept", "*/*").into_parts();
+    let path = head.uri.path();
+    let node = Remote {
+        address: "127.0.0.1:1".parse().unwrap(),
+        port: 2,
+        common_name: None,
+        is_node: true,
+        may_use_node_routes: true,
+    };
+    let access = |remote| checks::required_access(path, remote);
+    let certificate = checks::credentials(path, &head.headers, Some(&node));
+    let is_audited = |prefixes: &[String]| {
+        audit::actions(&AuditLog::new(prefixes), &head.method, &head.uri).is_some()
+    };
+    let takes_range = async |name| {
+        validation::check(with_header("raftwerk-range", name))
+            .await
+            .is_ok()
+    };
+    let proxied = ProxyRequest::read(with_header("accept", "*/*"), 0)
+        .await
+        .unwrap();
+    let fields = [(":method", method), (":path", path)]
+        .map(|(name, value)| (name.into(), value.to_string().into()));
+    let is_under = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
+    #[rustfmt::skip]
+    let words = [
+        ("public", access(None) == RequiredAccess::Public),
+        ("user", access(None) == RequiredAccess::User),
+        ("root", access(None) == RequiredAccess::Root),
+        ("public-to-nodes", access(Some(&node)) != access(None)),
+        ("node-is-root", !matches!(certificate, Credentials::None)),
+        ("local-users", checks::settings_read_path(&head).is_none()),
+        ("late-users", checks::detects_outdated_settings(&head)),
+        ("acts-as-node", checks::acts_as_node(&request)),
+        ("audited", is_audited(&[])),
+        ("audited-by-key", !is_audited(&[]) && is_audited(&[String::new()])),
+        ("probe-port", listener::is_probe(path)),
+        ("peer-port", NodesOnly::admits(&request)),
+        ("nodes-only", listener::is_for_nodes(&request)),
+        ("reserved", listener::is_reserved_for(&request)),
+        ("own-limits", is_under(&middleware::WITH_OWN_LIMITS)),
+        ("renewal", http2::is_renewal(&fields)),
+        ("repeatable", proxied.is_idempotent()),
+        ("streaming", proxied.is_streaming()),
+        ("event-source", EventSource::of(&request).is_some()),
+        ("cancellable", http2::is_cancellable(&request)),
+        ("any-range", takes_range("shop").await),
+        ("only-main", takes_range("main").await && !takes_range("shop").await),
+        ("cluster-id", is_under(&middleware::CLUSTER_ID_ROUTES)),
+        ("cors", cors::is_used_by_pages(path)),
+    ];
+    let words = words.iter().filter(|(_, applies)| *applies);
+    Vec::from_iter(words.map(|(word, _)| *word)).join(" ")
+}
+
+#[tokio::test]
+async fn requests_are_treated_as_recorded() {
+    let mut actual = String::new();
+    for line in RECORDED.lines() {
+        match line.split_once(':') {
+            Some((request, _)) => actual += &format!("{request}: {}\n", describe(request).await),
+            None => actual += &format!("{line}\n"),
+        }
+    }
+    if std::env::var_os("RAFTWERK_REWRITE").is_some() {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/routes/recorded.txt");
+        return std::fs::write(file, actual).unwrap();
+    }
+    for (actual, recorded) in actual.lines().zip(RECORDED.lines()) {
+        assert_eq!(actual, recorded);
+    }
+}
