@@ -7,7 +7,9 @@ mod checker;
 fn every_module_stays_in_its_layer() {
     let layers = checker::Layers {
         order: &[
-            &["access", "encoding", "ids", "newer", "peer_url", "text"],
+            &[
+                "access", "encoding", "ids", "newer", "peer_url", "routes", "text",
+            ],
             &["client", "entries", "explain", "reason"],
             &[
                 "event_json",

@@ -12,6 +12,7 @@
 //! | `recording` | the nodes and a web UI that is opened later         |
 //! | `metrics`  | the nodes and a console                              |
 //! | `client`   | a client and any node, over HTTP                     |
+//! | `routes`   | a client and any node: HTTP routes and their policy  |
 //! | `problem`  | a client and any node: the kinds of errors           |
 //! | `access`   | a client and any node: bodies of users and roles     |
 //! | `lease`    | a client and any node: bodies of leases              |
@@ -51,6 +52,7 @@ pub mod ranges;
 pub mod reason;
 pub mod record;
 pub mod recording;
+pub mod routes;
 pub mod snapshot;
 pub mod text;
 pub mod transaction;
