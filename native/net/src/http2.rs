@@ -19,7 +19,6 @@ mod probe;
 pub(crate) mod streams;
 mod unread;
 
-pub use admission::is_renewal;
 pub use exchange::Duplex;
 
 use crate::grpc::{self, CallHeaders, Messages, Responses};
@@ -27,6 +26,7 @@ use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HTTP2_BUFFER_BYTES, HTTP2_PING_INTERVAL, REQUEST_HEAD_BYTES,
 };
 use crate::rejections::Limit;
+use crate::route;
 use axum::body::Body;
 use axum::http::{Request, Response};
 use bytes::{Buf, BytesMut};
@@ -52,8 +52,8 @@ pub trait Service: Sync {
     /// Handles a gRPC call. The returned stream must end at the call's deadline.
     fn call(&self, head: CallHeaders, requests: Messages) -> Responses;
 
-    /// Handles any other request. The future is dropped if the client cancels a request that
-    /// [`is_cancellable`].
+    /// Handles any other request. The future is dropped if the client cancels a request whose
+    /// route [is cancellable](raftwerk_wire::routes::Route::is_cancellable).
     fn handle(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>>;
 
     /// The maximum number of concurrent streams.
@@ -68,15 +68,6 @@ pub trait Service: Sync {
 
     /// Called when the connection gets its first active request, or finishes its last.
     fn set_busy(&self, busy: bool);
-}
-
-/// Whether a request's handler may be dropped when its client disconnects.
-///
-/// Handlers under `/v1/`, Raftwerk's own API, are never dropped. They finish by themselves, and
-/// must not stop halfway through a change or release a permit while its work continues. All others
-/// are dropped, because those of etcd's JSON gateway may wait forever.
-pub fn is_cancellable<T>(request: &Request<T>) -> bool {
-    !request.uri().path().starts_with("/v1/")
 }
 
 /// Serves a connection. `input` holds bytes that were already read. Once `closing` completes, the
@@ -133,8 +124,11 @@ pub async fn serve(
                     let responses = service.call(head, requests);
                     let call = grpc::call::respond(streams, id, responses, deadline);
                     grpc_calls.push(Abortable::new(call, cancel));
-                } else if let Some(ticket) = admission.enter(reader.fields()) {
-                    let request = exchange::request(&streams, id, reader.fields());
+                    continue;
+                }
+                let mut request = exchange::request(&streams, id, reader.fields());
+                let route = request.as_mut().map(route::classify);
+                if let Some(ticket) = admission.enter(route, reader.fields()) {
                     let respond = exchange::respond(streams, id, request, service, cancel, ticket);
                     http_requests.push(respond);
                 } else {
@@ -182,7 +176,7 @@ pub async fn serve(
     })
     .await;
     // The connection has ended. Cancel all requests, and then wait for the handlers that must not
-    // be dropped halfway (see `is_cancellable`).
+    // be dropped halfway (see `Route::is_cancellable`).
     drop(grpc_calls);
     streams.lock().cancel_all();
     while http_requests.next().await.is_some() {}

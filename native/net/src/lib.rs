@@ -40,6 +40,7 @@ pub mod problem;
 pub mod proxy;
 pub mod rejections;
 pub mod request_body;
+pub mod route;
 pub mod shutdown;
 pub mod time_slice;
 pub mod tls;

@@ -9,10 +9,11 @@ use crate::http::{audit, checks, validation};
 use crate::service::users::RequiredAccess;
 use axum::body::Body;
 use axum::http::Request;
-use raftwerk_net::http2;
 use raftwerk_net::listener::{self, EventSource, NodesOnly};
 use raftwerk_net::proxy::ProxyRequest;
+use raftwerk_net::route;
 use raftwerk_net::tls::Remote;
+use raftwerk_wire::routes::*;
 
 const RECORDED: &str = include_str!("recorded.txt");
 
@@ -21,11 +22,15 @@ async fn describe(line: &str) -> String {
     let (method, target) = line.split_once(' ').unwrap();
     let with_header = |name, value| {
         let request = Request::builder().method(method).uri(target);
-        request.header(name, value).body(Body::empty()).unwrap()
+        let mut request = request.header(name, value).body(Body::empty()).unwrap();
+        route::classify(&mut request);
+        request
     };
     let request = with_header("accept", "text/event-stream");
     let (head, _) = with_header("accept", "*/*").into_parts();
     let path = head.uri.path();
+    let route = route::of(&head.extensions);
+    let policy = route.policy();
     let node = Remote {
         address: "127.0.0.1:1".parse().unwrap(),
         port: 2,
@@ -46,8 +51,6 @@ async fn describe(line: &str) -> String {
     let proxied = ProxyRequest::read(with_header("accept", "*/*"), 0)
         .await
         .unwrap();
-    let fields = [(":method", method), (":path", path)]
-        .map(|(name, value)| (name.into(), value.to_string().into()));
     let is_under = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
     #[rustfmt::skip]
     let words = [
@@ -66,11 +69,11 @@ async fn describe(line: &str) -> String {
         ("nodes-only", listener::is_for_nodes(&request)),
         ("reserved", listener::is_reserved_for(&request)),
         ("own-limits", is_under(&middleware::WITH_OWN_LIMITS)),
-        ("renewal", http2::is_renewal(&fields)),
+        ("renewal", policy.repeat == Repeat::Renewal),
         ("repeatable", proxied.is_idempotent()),
         ("streaming", proxied.is_streaming()),
         ("event-source", EventSource::of(&request).is_some()),
-        ("cancellable", http2::is_cancellable(&request)),
+        ("cancellable", route.is_cancellable()),
         ("any-range", takes_range("shop").await),
         ("only-main", takes_range("main").await && !takes_range("shop").await),
         ("cluster-id", is_under(&middleware::CLUSTER_ID_ROUTES)),

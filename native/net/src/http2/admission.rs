@@ -6,6 +6,7 @@
 use super::hpack::Field;
 use crate::limits::{HTTP2_QUEUE_BYTES, HTTP2_REQUESTS_OF_CONNECTION, QUEUE_WAIT};
 use crate::pace::{Capacity, Memory};
+use raftwerk_wire::routes::{Repeat, Route};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -53,8 +54,8 @@ impl Admission {
         }
     }
 
-    /// Accepts a request with these headers, unless the queue is full.
-    pub fn enter(&self, fields: &[Field]) -> Option<Ticket<'_>> {
+    /// Accepts a request with these headers, unless the queue is full. A malformed one has no route.
+    pub fn enter(&self, route: Option<Route>, fields: &[Field]) -> Option<Ticket<'_>> {
         if let Ok(connection) = self.connection_permits.try_acquire()
             && let Ok(node) = self
                 .exempt_permit
@@ -66,7 +67,7 @@ impl Admission {
                 node: Some(node),
             }));
         }
-        if is_renewal(fields)
+        if route.is_some_and(|route| route.policy().repeat == Repeat::Renewal)
             && let Ok(connection) = self.renewal_permits.try_acquire()
         {
             return Some(Ticket::Admitted(Permit {
@@ -107,18 +108,6 @@ impl Admission {
     }
 }
 
-/// Whether a request renews a lease, through the HTTP API or etcd's gateway.
-#[must_use]
-pub fn is_renewal(fields: &[Field]) -> bool {
-    let field = |wanted: &[u8]| {
-        let found = fields.iter().find(|(name, _)| name == wanted);
-        found.map_or(&[][..], |(_, value)| value)
-    };
-    let path = field(b":path");
-    field(b":method") == b"POST"
-        && (path.starts_with(b"/v1/leases/") || path.ends_with(b"/lease/keepalive"))
-}
-
 impl<'a> Ticket<'a> {
     /// Waits until the request may run. Returns `None` on timeout.
     pub async fn admitted(self) -> Option<Permit<'a>> {
@@ -149,14 +138,8 @@ mod tests {
     #[test]
     fn renewals_pass_queued_watches() {
         let admission = Admission::new(Arc::default());
-        let enter = |method: &'static str, path: &'static str| {
-            let fields = [
-                (":method".into(), method.into()),
-                (":path".into(), path.into()),
-            ];
-            admission.enter(&fields).unwrap()
-        };
-        let watches = (0..=HTTP2_REQUESTS_OF_CONNECTION).map(|_| enter("GET", "/v1/watch?key=a"));
+        let enter = |method, path| admission.enter(Some(Route::of(method, path)), &[]).unwrap();
+        let watches = (0..=HTTP2_REQUESTS_OF_CONNECTION).map(|_| enter("GET", "/v1/watch"));
         let watches = Vec::from_iter(watches);
         assert!(matches!(watches.last(), Some(Ticket::Queued(..))));
         assert!(matches!(enter("GET", "/v1/leases/7"), Ticket::Queued(..)));

@@ -1,17 +1,18 @@
 //! A request other than a gRPC call, and its response (RFC 9113, section 8). The request is
 //! converted to its HTTP/1.1 form, so that routes need not know the protocol.
 
+use super::Service;
 use super::admission::Ticket;
 use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR, REFUSED_STREAM};
 use super::hpack::{self, Field};
 use super::streams::SharedStreams;
-use super::{Service, is_cancellable};
 use crate::budget::delivery::stalled;
 use crate::budget::share;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, SLOW_BYTES};
 use crate::listener::{Endless, UNBUFFERED};
 use crate::problem::ApiError;
 use crate::rejections::Limit;
+use crate::route;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::response::Parts;
 use axum::http::uri::PathAndQuery;
@@ -186,7 +187,7 @@ pub async fn respond(
             if expects_continue(&request) && !streams.lock().has_ended(id) {
                 streams.lock().headers(id, CONTINUE);
             }
-            let may_cancel = is_cancellable(&request);
+            let may_cancel = route::of(request.extensions()).is_cancellable();
             let handler = service.handle(request);
             tokio::select! {
                 biased;

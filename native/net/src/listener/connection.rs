@@ -15,6 +15,7 @@ use crate::limits::{
     REQUEST_HEAD_BYTES,
 };
 use crate::problem::ApiError;
+use crate::route;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::Remote;
 use axum::Router;
@@ -334,7 +335,7 @@ impl Context {
         self.state.set_busy(true);
         // Let the handler detect that its client has disconnected. Only the etcd gateway needs
         // that, and it would cost every other request an allocation.
-        if http2::is_cancellable(&request) {
+        if route::classify(&mut request).is_cancellable() {
             request.extensions_mut().insert(self.hangup.clone());
         }
         let mut response = self.handle(request.map(Body::new)).await;
