@@ -10,9 +10,7 @@ mod permits;
 mod policy;
 mod socket;
 
-pub use connection::{
-    FORWARDING_PATH, FORWARDING_PROTOCOL, UNBUFFERED, is_for_nodes, is_probe, is_reserved_for,
-};
+pub use connection::{FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
 pub use event_source::EventSource;
 pub use hangup::Hangup;
 pub use peer_port::{NodesOnly, is_relayed, mark_relayed};

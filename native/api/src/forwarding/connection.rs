@@ -10,7 +10,7 @@ use raftwerk_channels::call::{Envelope, ForwardResult, TrafficClass};
 use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::client::{Client, Limits};
-use raftwerk_net::listener::{FORWARDING_PATH, FORWARDING_PROTOCOL};
+use raftwerk_net::listener::FORWARDING_PROTOCOL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::{AttemptOutcome, Pending};
 use raftwerk_node::node::AttemptId;
@@ -18,6 +18,7 @@ use raftwerk_wire::client::Problem;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::Route;
 use std::iter::from_fn;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
@@ -130,7 +131,7 @@ pub(super) async fn run(
     let reason = match url {
         None => "its address is unknown".to_string(),
         Some(url) => match client
-            .upgrade(&url, FORWARDING_PATH, FORWARDING_PROTOCOL, limits)
+            .upgrade(&url, Route::Forwarding.path(), FORWARDING_PROTOCOL, limits)
             .await
         {
             Err(err) => err.to_string(),

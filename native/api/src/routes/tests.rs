@@ -9,7 +9,7 @@ use crate::http::{audit, checks, validation};
 use crate::service::users::RequiredAccess;
 use axum::body::Body;
 use axum::http::Request;
-use raftwerk_net::listener::{self, EventSource, NodesOnly};
+use raftwerk_net::listener::{self, EventSource};
 use raftwerk_net::proxy::ProxyRequest;
 use raftwerk_net::route;
 use raftwerk_net::tls::Remote;
@@ -64,9 +64,9 @@ async fn describe(line: &str) -> String {
         ("acts-as-node", checks::acts_as_node(&request)),
         ("audited", is_audited(&[])),
         ("audited-by-key", !is_audited(&[]) && is_audited(&[String::new()])),
-        ("probe-port", listener::is_probe(path)),
-        ("peer-port", NodesOnly::admits(&request)),
-        ("nodes-only", listener::is_for_nodes(&request)),
+        ("probe-port", policy.ports == Ports::Probe),
+        ("peer-port", policy.ports != Ports::Client),
+        ("nodes-only", policy.ports == Ports::Nodes),
         ("reserved", listener::is_reserved_for(&request)),
         ("own-limits", is_under(&middleware::WITH_OWN_LIMITS)),
         ("renewal", policy.repeat == Repeat::Renewal),

@@ -35,6 +35,7 @@ use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::{Policy, Ports, Reply, Route};
 use raftwerk_wire::watch::EVENT_STREAM;
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -63,22 +64,8 @@ const RESERVED_PATHS: [&str; 11] = [
     "/v1/ranges",
 ];
 
-/// The path at which another node opens a connection for forwarded requests.
-pub const FORWARDING_PATH: &str = "/v1/propose";
-
-/// The protocol to which that connection is upgraded.
+/// The protocol to which another node upgrades a connection, to forward requests over it.
 pub const FORWARDING_PROTOCOL: &str = "raftwerk-propose";
-
-/// The only paths that a probe port serves.
-const PROBE_PATHS: [&str; 6] = [
-    "/health", "/healthz", "/livez", "/metrics", "/readyz", "/version",
-];
-
-/// etcd also has a path for each check of `/livez` and `/readyz`.
-#[must_use]
-pub fn is_probe(path: &str) -> bool {
-    PROBE_PATHS.contains(&path) || path.starts_with("/livez/") || path.starts_with("/readyz/")
-}
 
 /// Whether a connection beyond the client limit may send this request: it is from another node, a
 /// probe or an operator.
@@ -92,17 +79,28 @@ pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
 }
 
 /// Whether only another node may send this request.
-pub fn is_for_nodes<T>(request: &Request<T>) -> bool {
-    matches!(
-        request.uri().path(),
-        "/v1/cluster/figures" | "/v1/cluster/ids" | "/v1/peer" | "/v1/propose"
-    ) || request.headers().contains_key(HEADER_FORWARDED)
+fn is_for_nodes<T>(policy: &Policy, request: &Request<T>) -> bool {
+    policy.ports == Ports::Nodes || request.headers().contains_key(HEADER_FORWARDED)
 }
 
 /// Whether another node asks to upgrade this connection, to forward requests over it.
-fn opens_forwarding<T>(request: &Request<T>) -> bool {
-    let upgrade = request.headers().get(header::UPGRADE);
-    request.uri().path() == FORWARDING_PATH && upgrade.is_some_and(|to| to == FORWARDING_PROTOCOL)
+fn opens_forwarding<T>(policy: &Policy, request: &Request<T>) -> bool {
+    let is_forwarding = |protocol| protocol == FORWARDING_PROTOCOL;
+    policy.reply == Reply::Tunnel
+        && request
+            .headers()
+            .get(header::UPGRADE)
+            .is_some_and(is_forwarding)
+}
+
+/// The error for a request to a probe port that is no probe.
+fn reject_at_probe_port() -> ApiError {
+    let probes = Route::ALL
+        .iter()
+        .filter(|route| route.policy().ports == Ports::Probe);
+    let paths = Vec::from_iter(probes.flat_map(|route| route.paths()).copied());
+    let message = format!("this port serves only {}", paths.join(", "));
+    ApiError::new(ErrorKind::NoSuchPath, message)
 }
 
 /// The header that stops nginx from buffering a streamed response.
@@ -366,6 +364,7 @@ impl Context {
     /// Admits a request of either HTTP version, and passes it to the routes.
     async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         request.extensions_mut().insert(Arc::clone(&self.remote));
+        let policy = route::of(request.extensions()).policy();
         let event_source = EventSource::of(&request);
         if self.nodes_only {
             request.extensions_mut().insert(NodesOnly);
@@ -377,16 +376,15 @@ impl Context {
             || self.permits.acquire_client_permit(&self.state).await;
         let mut response = if !is_admitted {
             reject_overloaded(request).await
-        } else if self.probes_only && !is_probe(request.uri().path()) {
-            let message = format!("this port serves only {}", PROBE_PATHS.join(", "));
-            ApiError::new(ErrorKind::NoSuchPath, message).into_response()
-        } else if self.nodes_only && !NodesOnly::admits(&request) {
+        } else if self.probes_only && policy.ports != Ports::Probe {
+            reject_at_probe_port().into_response()
+        } else if self.nodes_only && !NodesOnly::admits(policy, request.headers()) {
             NodesOnly::rejection().into_response()
-        } else if !self.remote.may_use_node_routes && is_for_nodes(&request) {
+        } else if !self.remote.may_use_node_routes && is_for_nodes(policy, &request) {
             let message = "only nodes may send this request, on the --listen port and with a peer \
                        certificate if TLS is enabled. Nothing was done";
             ApiError::new(ErrorKind::NodesOnly, message).into_response()
-        } else if opens_forwarding(&request) {
+        } else if opens_forwarding(policy, &request) {
             *self.forwarding_upgrade.lock() = Some(hyper::upgrade::on(request));
             let upgrade = [
                 (header::CONNECTION, "upgrade"),

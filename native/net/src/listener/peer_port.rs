@@ -4,11 +4,12 @@
 //! among themselves, and mark those requests. The marks keep ordinary clients out, but prove
 //! nothing: only peer TLS prevents impersonation.
 
-use super::connection::{is_for_nodes, is_probe};
 use crate::grpc::CallHeaders;
 use crate::problem::ApiError;
-use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
+use axum::http::{HeaderMap, HeaderValue, header};
+use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::{Policy, Ports};
 
 /// The `Via` header of a relayed request. 0.10.0 rejects an unknown `Raftwerk-` header.
 const RELAYED: &str = "1.1 raftwerk";
@@ -26,15 +27,10 @@ impl NodesOnly {
         ApiError::new(ErrorKind::NodesOnly, message)
     }
 
-    /// Whether such a port serves a request.
-    pub fn admits<T>(request: &Request<T>) -> bool {
-        let path = request.uri().path();
-        let is_join = path == "/v1/cluster/members" && request.method() == Method::POST;
-        is_for_nodes(request)
-            || is_relayed(request.headers())
-            || is_probe(path)
-            || is_join
-            || path == "/v1/cluster"
+    pub(super) fn admits(policy: &Policy, headers: &HeaderMap) -> bool {
+        policy.ports != Ports::Client
+            || headers.contains_key(HEADER_FORWARDED)
+            || is_relayed(headers)
     }
 
     pub(super) fn admits_call(head: &CallHeaders) -> bool {
