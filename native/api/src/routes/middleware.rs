@@ -24,8 +24,10 @@ use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
 use raftwerk_net::listener::is_reserved_for;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
+use raftwerk_net::route;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::{self, Policy, Route};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -36,12 +38,6 @@ use tokio::time::timeout;
 /// Routes whose responses carry the cluster ID. Their clients reconnect, and must notice a replaced
 /// cluster.
 pub(super) const CLUSTER_ID_ROUTES: [&str; 2] = ["/v1/watch", "/v1/leases"];
-
-/// Routes that need no concurrency permit: the etcd JSON gateway (`/v3`, and `/ranges/NAME/v3` for
-/// one shard) and logins. They may wait for an etcd lock or a password hash, and holding a permit
-/// could block the very requests that they wait for. The etcd call limit and the password queue
-/// bound them instead.
-pub(super) const WITH_OWN_LIMITS: [&str; 3] = ["/v3", "/ranges/", "/v1/tokens"];
 
 /// The middleware's state, and the settings for routes that do not use the store.
 pub(crate) struct HttpState {
@@ -63,7 +59,7 @@ pub async fn handle(
     mut request: Request<Body>,
     next: Next,
 ) -> Response<Body> {
-    let is_api = request.uri().path().starts_with("/v1/");
+    let route = route::of(request.extensions());
     let returns_cluster_id = CLUSTER_ID_ROUTES
         .iter()
         .any(|path| request.uri().path().starts_with(path));
@@ -81,7 +77,7 @@ pub async fn handle(
         // A CORS preflight needs only the headers that are added below.
         Ok(()) if cors_origin.is_some() && is_preflight => Ok(Response::default()),
         Ok(()) if Visit::of(&request) == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
-        Ok(()) => route(&state, request, next).await,
+        Ok(()) => admit(&state, route, request, next).await,
     };
     let mut response = result.unwrap_or_else(|error| error_style.render(error));
     // The user wants to sign in with another password, which a browser sends only after a 401.
@@ -101,7 +97,7 @@ pub async fn handle(
     if returns_cluster_id && let Ok(id) = HeaderValue::from_str(&state.node.cluster) {
         headers.insert(HEADER_CLUSTER, id);
     }
-    if is_api {
+    if route.is_native() {
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         headers.insert(
             header::X_CONTENT_TYPE_OPTIONS,
@@ -155,16 +151,12 @@ impl RequestLimits {
     }
 
     /// Returns `None` if the request's route has limits of its own.
-    fn queue_for(&self, request: &Request<Body>) -> Option<Queue<'_>> {
-        let path = request.uri().path();
-        if WITH_OWN_LIMITS
-            .iter()
-            .any(|prefix| path.starts_with(prefix))
-        {
+    fn queue_for(&self, policy: &Policy, request: &Request<Body>) -> Option<Queue<'_>> {
+        if policy.queue == routes::Queue::Own {
             return None;
         }
-        let is_watch = path == "/v1/watch";
-        let permits = if is_reserved_for(request) {
+        let is_watch = policy.queue == routes::Queue::Watches;
+        let permits = if is_reserved_for(policy, request.headers()) {
             &self.reserved
         } else if is_watch {
             &self.watches
@@ -246,14 +238,19 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
 }
 
 /// Authenticates a request, waits for its permits, validates its parameters and runs its handler.
-async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> HttpResult {
+async fn admit(
+    state: &HttpState,
+    route: Route,
+    mut request: Request<Body>,
+    next: Next,
+) -> HttpResult {
     // Authenticate before taking a permit, because password hashing may queue for a long time.
     if state.needs_authentication(&request) {
         request = Box::pin(checks::authenticate(&state.users, request)).await?;
     }
     let mut _permits = None;
     let mut has_waited = false;
-    if let Some(queue) = state.limits.queue_for(&request) {
+    if let Some(queue) = state.limits.queue_for(route.policy(), &request) {
         let mut acquired = pin!(acquire(queue));
         // Await the permits, and note whether they were available at once.
         let acquired = poll_fn(|context| {
@@ -273,7 +270,7 @@ async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> Htt
     let result = match target_url {
         // Responses outside `/v1/` are not charged to the memory budget here. The web UI's files
         // are static, and the etcd gateway charges each message itself.
-        None if !request.uri().path().starts_with("/v1/") => Ok(next.run(request).await),
+        None if !route.is_native() => Ok(next.run(request).await),
         None => {
             let is_safe = request.method().is_safe();
             let (response, reservation) = response::scope(pin!(next.run(request))).await;
@@ -363,7 +360,10 @@ mod tests {
         let request = Request::builder().uri(path).version(Version::HTTP_2);
         acquire(
             limits
-                .queue_for(&request.body(Body::empty()).unwrap())
+                .queue_for(
+                    Route::of("GET", path).policy(),
+                    &request.body(Body::empty()).unwrap(),
+                )
                 .unwrap(),
         )
         .boxed()
@@ -371,7 +371,7 @@ mod tests {
 
     #[tokio::test]
     async fn renewals_and_opening_watches_do_not_wait_for_each_other() {
-        let (watch, renewal) = ("/v1/watch?key=a", "/v1/leases/7");
+        let (watch, renewal) = ("/v1/watch", "/v1/leases/7");
         for (burst, other) in [(watch, renewal), (renewal, watch)] {
             let limits = RequestLimits::new();
             let connection = async {

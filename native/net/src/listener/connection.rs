@@ -20,7 +20,7 @@ use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::Remote;
 use axum::Router;
 use axum::body::Body;
-use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use bytes::BytesMut;
 use futures_util::future::BoxFuture;
@@ -35,7 +35,7 @@ use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::routes::{Policy, Ports, Reply, Route};
+use raftwerk_wire::routes::{Policy, Ports, Queue, Reply, Route};
 use raftwerk_wire::watch::EVENT_STREAM;
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -48,34 +48,14 @@ use tokio_util::either::Either;
 /// An evicted connection closes within this time, unless a request is in progress.
 const EVICTION_GRACE: Duration = Duration::from_millis(100);
 
-/// Once the limit on client connections is reached, further connections get a *reserved* permit. It
-/// serves forwarded requests and these paths: cluster traffic, probes and administration.
-const RESERVED_PATHS: [&str; 11] = [
-    "/health",
-    "/healthz",
-    "/livez",
-    "/metrics",
-    "/readyz",
-    "/v1/chaos",
-    "/v1/cluster",
-    "/v1/figures",
-    "/v1/peer",
-    "/v1/propose",
-    "/v1/ranges",
-];
-
 /// The protocol to which another node upgrades a connection, to forward requests over it.
 pub const FORWARDING_PROTOCOL: &str = "raftwerk-propose";
 
 /// Whether a connection beyond the client limit may send this request: it is from another node, a
 /// probe or an operator.
-pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
-    let path = request.uri().path();
-    let is_under = |reserved: &str| {
-        let rest = path.strip_prefix(reserved);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
-    request.headers().contains_key(HEADER_FORWARDED) || RESERVED_PATHS.into_iter().any(is_under)
+#[must_use]
+pub fn is_reserved_for(policy: &Policy, headers: &HeaderMap) -> bool {
+    policy.queue == Queue::Reserved || headers.contains_key(HEADER_FORWARDED)
 }
 
 /// Whether only another node may send this request.
@@ -372,7 +352,7 @@ impl Context {
         // A connection beyond the client limit holds a reserved permit, which serves only peers,
         // probes and operators. For any other request, it must first get a client permit.
         let is_admitted = !self.state.has_reserved_permit()
-            || is_reserved_for(&request)
+            || is_reserved_for(policy, request.headers())
             || self.permits.acquire_client_permit(&self.state).await;
         let mut response = if !is_admitted {
             reject_overloaded(request).await
@@ -458,30 +438,4 @@ async fn reject_overloaded(request: Request<Body>) -> Response<Body> {
          another node",
     )
     .into_response()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reserved_paths_cover_peers_probes_and_operators() {
-        let reserved =
-            |path: &str| is_reserved_for(&Request::get(path).body(()).unwrap_or_default());
-        for path in [
-            "/healthz",
-            "/v1/cluster",
-            "/v1/cluster/members/3",
-            "/v1/peer?x=1",
-        ] {
-            assert!(reserved(path), "{path}");
-        }
-        for path in ["/", "/v1/kv/healthz", "/v1/clusters", "/v1/observe"] {
-            assert!(!reserved(path), "{path}");
-        }
-        let forwarded = Request::get("/v1/kv/x")
-            .header(HEADER_FORWARDED, "2")
-            .body(());
-        assert!(forwarded.is_ok_and(|request| is_reserved_for(&request)));
-    }
 }
