@@ -17,6 +17,7 @@ pub mod query;
 pub(crate) mod ranges;
 pub(crate) mod response;
 pub(crate) mod restore;
+pub mod reverse_proxy;
 pub(crate) mod sessions;
 pub(crate) mod sign_in;
 pub(crate) mod txn;

@@ -8,7 +8,7 @@
 //! | `http2`        | The HTTP/2 server                                                 |
 //! | `grpc`         | gRPC calls on HTTP/2 streams                                      |
 //! | `client`       | The HTTP and gRPC client, which tells "not sent" from "unknown"   |
-//! | `proxy`        | Forwards a request to the node that `?node=` selects              |
+//! | `route`        | Finds the route of each request                                   |
 //! | `tls`          | Certificates and peer authentication                              |
 //! | `guard`        | Rejects cross-site requests and DNS rebinding                     |
 //! | `problem`      | Errors as HTTP responses                                          |
@@ -37,7 +37,6 @@ pub mod open_files;
 pub mod pace;
 pub mod percent;
 pub mod problem;
-pub mod proxy;
 pub mod rejections;
 pub mod request_body;
 pub mod route;

@@ -11,7 +11,6 @@ mod policy;
 mod socket;
 
 pub use connection::{FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
-pub use event_source::EventSource;
 pub use hangup::Hangup;
 pub use peer_port::{NodesOnly, is_relayed, mark_relayed};
 pub use permits::Endless;

@@ -3,11 +3,11 @@
 
 use crate::meter::with_memory_limit;
 use raftwerk_api::http::query::{self, QueryParams};
+use raftwerk_api::http::reverse_proxy::take_node;
 use raftwerk_cli::play::Cluster;
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
 use raftwerk_net::client::events::EventReader;
-use raftwerk_net::proxy::take_node;
 use raftwerk_node::admission::UsedIds;
 use raftwerk_sim::scenario::ScenarioFile;
 use raftwerk_sim::{Recording, World};

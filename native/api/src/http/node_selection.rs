@@ -5,6 +5,7 @@
 
 use super::query::QueryParams;
 use super::response::HttpResult;
+use super::reverse_proxy::ProxyRequest;
 use crate::limits::{CONNECT_TIMEOUT, REQUEST_TIMEOUT};
 use crate::service::local_node::LocalNode;
 use axum::body::Body;
@@ -12,7 +13,6 @@ use axum::http::Request;
 use raftwerk_kv::MAX_VALUE_BYTES;
 use raftwerk_net::listener::mark_relayed;
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::proxy::ProxyRequest;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;

@@ -5,12 +5,12 @@
 use super::{cors, middleware};
 use crate::auth::audit::AuditLog;
 use crate::auth::login::Credentials;
+use crate::http::reverse_proxy::ProxyRequest;
 use crate::http::{audit, checks, validation};
 use crate::service::users::RequiredAccess;
 use axum::body::Body;
 use axum::http::Request;
-use raftwerk_net::listener::{self, EventSource};
-use raftwerk_net::proxy::ProxyRequest;
+use raftwerk_net::listener;
 use raftwerk_net::route;
 use raftwerk_net::tls::Remote;
 use raftwerk_wire::routes::*;
@@ -72,7 +72,7 @@ async fn describe(line: &str) -> String {
         ("renewal", policy.repeat == Repeat::Renewal),
         ("repeatable", proxied.is_idempotent()),
         ("streaming", proxied.is_streaming()),
-        ("event-source", EventSource::of(&request).is_some()),
+        ("event-source", policy.reply == Reply::Events && method == "GET"),
         ("cancellable", route.is_cancellable()),
         ("any-range", takes_range("shop").await),
         ("only-main", takes_range("main").await && !takes_range("shop").await),

@@ -345,7 +345,7 @@ impl Context {
     async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         request.extensions_mut().insert(Arc::clone(&self.remote));
         let policy = route::of(request.extensions()).policy();
-        let event_source = EventSource::of(&request);
+        let event_source = EventSource::of(policy, &request);
         if self.nodes_only {
             request.extensions_mut().insert(NodesOnly);
         }

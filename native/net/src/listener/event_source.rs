@@ -6,6 +6,7 @@ use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use futures_util::{StreamExt, stream};
 use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::routes::{Policy, Reply};
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 
 /// A watch request that accepts an event stream.
@@ -14,9 +15,8 @@ pub struct EventSource {
 }
 
 impl EventSource {
-    /// Returns `None` for any other request.
-    pub fn of<T>(request: &Request<T>) -> Option<EventSource> {
-        if request.uri().path() != "/v1/watch" || request.method() != Method::GET {
+    pub fn of<T>(policy: &Policy, request: &Request<T>) -> Option<EventSource> {
+        if policy.reply != Reply::Events || request.method() != Method::GET {
             return None;
         }
         let headers = request.headers();
@@ -57,13 +57,14 @@ mod tests {
     use crate::problem::ApiError;
     use axum::response::IntoResponse;
     use raftwerk_wire::problem::ErrorKind;
+    use raftwerk_wire::routes::Route;
 
     fn event_source(headers: &[(&str, &str)]) -> Option<EventSource> {
         let mut request = Request::get("/v1/watch?key=a");
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        EventSource::of(&request.body(()).unwrap())
+        EventSource::of(Route::Watch.policy(), &request.body(()).unwrap())
     }
 
     #[tokio::test]

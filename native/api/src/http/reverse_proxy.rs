@@ -1,14 +1,15 @@
 //! The reverse proxy behind `?node=N` and `raftwerk play`. The upstream node treats the request as a client's.
 
-use crate::budget::delivery;
-use crate::client::{Client, ClientError, Limits, stream};
-use crate::problem::ApiError;
-use crate::request_body;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderName, Method, Request, header};
 use axum::response::Response;
+use raftwerk_net::budget::delivery;
+use raftwerk_net::client::{Client, ClientError, Limits, stream};
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::{request_body, route};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::{Repeat, Reply, Route};
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,10 +58,10 @@ pub fn take_node(query: &str) -> Result<(Option<u64>, String), ApiError> {
 }
 
 /// A buffered request, which can be sent more than once.
-#[derive(Default)]
 pub struct ProxyRequest {
     /// The node that the client chose.
     pub node: Option<u64>,
+    route: Route,
     method: Method,
     path: String,
     /// The query string without the `node` parameter. Otherwise a request that reaches the wrong
@@ -80,6 +81,7 @@ impl ProxyRequest {
         let (node, query) = take_node(parts.uri.query().unwrap_or_default())?;
         Ok(ProxyRequest {
             node,
+            route: route::of(&parts.extensions),
             // Send HEAD as GET, because the `Content-Length` of the relayed response is computed
             // from its body. This server then omits the body from its own response.
             method: match parts.method {
@@ -97,16 +99,16 @@ impl ProxyRequest {
     #[must_use]
     pub fn is_idempotent(&self) -> bool {
         let has = |name| self.headers.contains_key(name);
-        let renews_lease = self.method == Method::POST && self.path.starts_with("/v1/leases/");
         // The store executes a write only once for each session and sequence number.
         let is_deduplicated = has(HEADER_SESSION) && has(HEADER_SEQUENCE);
-        self.method == Method::GET || renews_lease || is_deduplicated
+        self.route.policy().repeat != Repeat::No || is_deduplicated
     }
 
     /// Whether the response is unbounded, and so is relayed while it arrives.
     #[must_use]
     pub fn is_streaming(&self) -> bool {
-        self.method == Method::GET && matches!(&*self.path, "/v1/watch" | "/v1/backup")
+        self.method == Method::GET
+            && matches!(self.route.policy().reply, Reply::Stream | Reply::Events)
     }
 
     /// Sends it to the node at `url`. For a streaming response, `timeout` applies to each chunk.
@@ -126,7 +128,7 @@ impl ProxyRequest {
             total: timeout,
             ..Limits::default()
         };
-        if self.path.starts_with("/v1/kv/") {
+        if self.route.policy().reply == Reply::Value {
             limits.body = KEY_RESPONSE_BYTES;
         }
         let buffered = if self.is_streaming() {
@@ -197,6 +199,18 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
+    fn request(method: Method, path: &str) -> ProxyRequest {
+        ProxyRequest {
+            node: None,
+            route: Route::of(method.as_str(), path),
+            method,
+            path: path.into(),
+            query: String::new(),
+            headers: HeaderMap::new(),
+            body: Bytes::new(),
+        }
+    }
+
     #[test]
     fn node_is_removed_from_query() {
         for (query, node, rest) in [
@@ -226,11 +240,7 @@ mod tests {
             stream.write_all(head.as_bytes()).await.unwrap();
             stream.write_all(&vec![0; LENGTH]).await.unwrap();
         });
-        let request = ProxyRequest {
-            method: Method::PUT,
-            path: "/v1/kv/k".into(),
-            ..ProxyRequest::default()
-        };
+        let request = request(Method::PUT, "/v1/kv/k");
         let client = Client::default();
         let response = request.send(&client, &url, Duration::from_secs(60)).await;
         let length = response.unwrap().body().size_hint().exact();
@@ -245,10 +255,7 @@ mod tests {
             (Method::POST, ErrorKind::OutcomeUnknown),
             (Method::DELETE, ErrorKind::OutcomeUnknown),
         ] {
-            let request = ProxyRequest {
-                method,
-                ..ProxyRequest::default()
-            };
+            let request = request(method, "/v1/kv/k");
             let status = axum::http::StatusCode::OK;
             let error = request.error(ClientError::TooLarge { status, limit: 1 });
             assert_eq!(error.kind(), kind);
@@ -273,10 +280,8 @@ mod tests {
             let header = |name: &&str| (name.parse().unwrap(), 1.into());
             let headers: HeaderMap = headers.iter().map(header).collect();
             let request = ProxyRequest {
-                method,
-                path: path.into(),
                 headers,
-                ..ProxyRequest::default()
+                ..request(method, path)
             };
             assert_eq!(request.is_idempotent(), is_idempotent, "{path}");
         }
