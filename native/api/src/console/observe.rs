@@ -35,6 +35,7 @@ use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::routes::Route;
 use std::sync::Arc;
 
 /// The stream's protocol version.
@@ -49,8 +50,8 @@ pub const BEARER_SUBPROTOCOL: &str = "bearer";
 const CLUSTER_SUBPROTOCOL: &str = "cluster";
 
 /// Copies the token and the cluster ID from the stream's subprotocols to their headers.
-pub fn restore_headers(request: &mut Request<Body>) {
-    if request.uri().path() != "/v1/observe" {
+pub fn restore_headers(route: Route, request: &mut Request<Body>) {
+    if route != Route::Observe {
         return;
     }
     let headers = request.headers_mut();
@@ -113,7 +114,7 @@ pub async fn observe(
     let group = groups.named(name, /* forwarded */ true).await?;
     let node = observed_node(&group, member.map(ReplicaId))?;
     // By now the credentials are a token, which is of the lasting kind if they were a certificate.
-    let token = checks::credentials("/v1/observe", &headers, /* remote */ None);
+    let token = checks::credentials(Route::Observe, &headers, /* remote */ None);
     let needs_password = !token.survive_password_change(&group.node.settings().access);
     let ended = Arc::clone(&group.node).root_login_ended(caller.clone(), needs_password);
     if node != group.node.id {

@@ -16,6 +16,7 @@ use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::access::Token;
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::routes::Route;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -49,7 +50,7 @@ pub(crate) async fn probe(
 ) -> HttpResult {
     let node = &main.node;
     let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
-    let presented = credentials(PATH, &request.headers, remote);
+    let presented = credentials(Route::ConsoleProbe, &request.headers, remote);
     // A token would outlive the revocation of a certificate, so only passwords and logins get one.
     let gets_token = !presented.survive_password_change(&node.settings().access);
     let caller = users.identify(presented, RequiredAccess::User).await;

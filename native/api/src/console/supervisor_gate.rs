@@ -5,7 +5,7 @@
 //! each node reports its users in its event stream, and the supervisor keeps the newest copy.
 
 use crate::auth::login::{Authenticator, Credentials, has_changed_password};
-use crate::console::{observe, probe};
+use crate::console::observe;
 use crate::encoding::json::json;
 use crate::http::checks::credentials;
 use crate::http::sign_in;
@@ -21,6 +21,7 @@ use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Access, Caller};
 use raftwerk_wire::access::{AccessError, Token};
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::Route;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -156,7 +157,7 @@ pub async fn console_token(
     headers: HeaderMap,
 ) -> Response {
     let newest = Arc::clone(&gate.newest.borrow());
-    let password = match credentials(probe::PATH, &headers, Some(&remote)) {
+    let password = match credentials(Route::ConsoleProbe, &headers, Some(&remote)) {
         password @ Credentials::Password(..) => password,
         _ => Credentials::None,
     };
@@ -186,14 +187,15 @@ pub async fn authenticate(
     if Visit::of(&request) == Some(Visit::SignOut) {
         return sign_in::sign_out_page();
     }
-    let is_api = request.uri().path().starts_with("/v1/");
+    let route = raftwerk_net::route::of(request.extensions());
+    let is_api = route.is_native();
     if !is_api && !sign_in::selects_console(&request) {
         return next.run(request).await;
     }
-    observe::restore_headers(&mut request);
+    observe::restore_headers(route, &mut request);
     let error_style = ErrorStyle::of(&request);
     let remote = request.extensions().get::<Arc<Remote>>().map(Arc::as_ref);
-    let presented = credentials(request.uri().path(), request.headers(), remote);
+    let presented = credentials(route, request.headers(), remote);
     let newest = Arc::clone(&gate.newest.borrow());
     let result = async {
         let caller = gate.logins.identify(&newest.access, presented).await?;

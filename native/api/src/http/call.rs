@@ -13,6 +13,7 @@ use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+use raftwerk_wire::routes::Route;
 use std::sync::Arc;
 
 /// An HTTP request whose body has been read.
@@ -25,6 +26,7 @@ pub(crate) struct HttpCall {
     /// Set if the request was authenticated by a lease token.
     pub lease_token: Option<lease_token::LeaseToken>,
     pub remote: Option<Arc<Remote>>,
+    pub route: Route,
     pub method: Method,
     /// The path and query, as received.
     pub target: String,
@@ -43,6 +45,7 @@ impl HttpCall {
             .map_or("/", |target| target.as_str())
             .to_string();
         Ok(HttpCall {
+            route: raftwerk_net::route::of(&parts.extensions),
             caller: parts.extensions.remove().unwrap_or_default(),
             lease_token: parts.extensions.remove(),
             remote: parts.extensions.remove(),
@@ -123,7 +126,7 @@ impl Requester for HttpCall {
     }
 
     fn credentials(&self) -> Credentials {
-        checks::credentials(self.path(), &self.headers, self.remote.as_deref())
+        checks::credentials(self.route, &self.headers, self.remote.as_deref())
     }
 
     fn origin(&self) -> RequestContext<'_> {

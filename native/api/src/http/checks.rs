@@ -1,5 +1,4 @@
-//! Authenticates HTTP requests, and decides who may use each route.
-//! Routes not listed in [`required_access`] require root.
+//! Authenticates HTTP requests, and decides who may use each route by its policy.
 //!
 //! The users and roles are part of the settings, which the Raft group `main` replicates. This
 //! node's copy may be outdated, so most requests first update it ([`settings_read_path`]).
@@ -23,6 +22,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Caller, ROOT};
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
+use raftwerk_wire::routes::{Access, Route};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -30,33 +30,14 @@ use tokio::time::timeout;
 /// How long a diagnostic request waits for `main` before the local settings decide.
 const DIAGNOSTIC_WAIT: Duration = Duration::from_millis(250);
 
-/// The access that a route requires.
-pub(crate) fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
-    let Some(route) = path.strip_prefix("/v1/") else {
-        // The web UI's page holds no secret. It requires a user anyway, because a browser prompts
-        // for a password when it loads a page, but not when it opens a WebSocket.
-        let is_page = matches!(path, "/" | "/index.html");
-        return if is_page {
-            RequiredAccess::User
-        } else {
-            RequiredAccess::Public
-        };
-    };
-    match route.split_once('/').unwrap_or((route, "")) {
-        // The listener already restricts `/v1/peer` to other nodes.
-        ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
-        // The handler tells an unknown caller no more than etcd's public status does.
-        ("cluster", "console") => RequiredAccess::Public,
-        // Nodes use these to find each other, to exchange statistics (`figures`) and to obtain IDs.
-        // The handler of `figures` itself hides key names from anyone but root.
-        ("cluster", "" | "figures" | "ids")
-            if remote.is_some_and(|remote| remote.may_use_node_routes) =>
-        {
-            RequiredAccess::Public
-        }
-        ("cluster" | "browse" | "versions", "") => RequiredAccess::User,
-        ("kv" | "txn" | "watch" | "leases" | "sessions", _) => RequiredAccess::User,
-        _ => RequiredAccess::Root,
+/// The access that a route requires of this connection.
+pub(crate) fn required_access(route: Route, remote: Option<&Remote>) -> RequiredAccess {
+    let is_node = remote.is_some_and(|remote| remote.may_use_node_routes);
+    match route.policy().access {
+        Access::Public => RequiredAccess::Public,
+        Access::NodeOrUser | Access::NodeOrRoot if is_node => RequiredAccess::Public,
+        Access::User | Access::NodeOrUser => RequiredAccess::User,
+        Access::Root | Access::NodeOrRoot | Access::Membership => RequiredAccess::Root,
     }
 }
 
@@ -127,11 +108,14 @@ pub(crate) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
 }
 
 /// A request's credentials: its `Authorization` header, or else its client certificate.
-pub(crate) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remote>) -> Credentials {
+pub(crate) fn credentials(
+    route: Route,
+    headers: &HeaderMap,
+    remote: Option<&Remote>,
+) -> Credentials {
     let header = headers.get(header::AUTHORIZATION);
-    let is_join_request = path == "/v1/cluster/members" && !headers.contains_key(HEADER_FORWARDED);
-    // A node's certificate counts as root only for its request to join the cluster. A node makes
-    // its other requests on behalf of clients, and those must not become root.
+    let is_join_request =
+        route.policy().access == Access::Membership && !headers.contains_key(HEADER_FORWARDED);
     let name = remote.and_then(|remote| {
         if remote.is_node {
             is_join_request.then_some(ROOT)
@@ -150,11 +134,12 @@ pub(crate) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remot
 /// another node. A certificate cannot be passed on, and a password should not be.
 pub(crate) async fn authenticate(
     users: &Users,
+    route: Route,
     request: Request<Body>,
 ) -> Result<Request<Body>, ApiError> {
     let (mut request, body) = request.into_parts();
     let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
-    let required_access = required_access(request.uri.path(), remote);
+    let required_access = required_access(route, remote);
     if supervisor::is_from_supervisor(&request.headers) {
         request.extensions.insert(Caller::Supervisor);
     } else if detects_outdated_settings(&request)
@@ -162,7 +147,7 @@ pub(crate) async fn authenticate(
         // the credentials in the request. If execution shows that the copy was outdated, the
         // caller is identified again.
         && let Some((caller, revision)) =
-            users.recognize(credentials(request.uri.path(), &request.headers, remote))
+            users.recognize(credentials(route, &request.headers, remote))
     {
         request.extensions.insert(caller);
         request.extensions.insert(UnconfirmedSettings(revision));
@@ -171,12 +156,12 @@ pub(crate) async fn authenticate(
             Some(path) => users.main.read_settings(RequestContext::NODE, path).await?,
             None => refresh_if_reachable(users, &request).await?,
         }
-        let presented = credentials(request.uri.path(), &request.headers, remote);
+        let presented = credentials(route, &request.headers, remote);
         let settings = users.node.settings();
         // A lease token allows only a few requests about one lease. Leave it in the request,
         // because the replacement token below would carry all of the user's permissions.
         if let Some((caller, scope)) = presented.lease_token(&settings.access)
-            && lease_token::admits(scope, &request.method, &request.uri)
+            && lease_token::admits(scope, route, &request.uri)
         {
             request.extensions.insert(caller);
             request.extensions.insert(scope);

@@ -7,11 +7,12 @@ use crate::service::Get;
 use crate::service::errors::rejected;
 use crate::service::group::RangeCheck;
 use crate::service::groups::GroupRouter;
-use axum::http::{Method, Uri};
+use axum::http::Uri;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Range};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::Route;
 
 /// The maximum number of tildes in a contender's key.
 ///
@@ -21,10 +22,10 @@ use raftwerk_wire::problem::ErrorKind;
 const MAX_TILDES: usize = 8;
 
 /// Whether the token allows a request. A list must also pass [`check_queue`].
-pub fn admits(token: LeaseToken, method: &Method, uri: &Uri) -> bool {
+pub fn admits(token: LeaseToken, route: Route, uri: &Uri) -> bool {
     let lease = token.lease();
     let path = uri.path();
-    let is_lease = path == format!("/v1/leases/{lease}");
+    let is_lease = || path.rsplit('/').next() == Some(&lease.to_string());
     // Each client that holds or waits for a lock (a contender) has a key. It consists of the
     // lock's name, `/`, optional tildes, and the lease ID in hex, such as `job/~1f`.
     let is_contender = || {
@@ -32,16 +33,16 @@ pub fn admits(token: LeaseToken, method: &Method, uri: &Uri) -> bool {
         let name = key.strip_suffix(format!("{lease:x}").as_bytes());
         matches!(name, Some([.., b'/' | b'~']))
     };
-    match (token, uri.query()) {
-        // POST renews the lease.
-        (LeaseToken::Renewal(_), None) => is_lease && method == Method::POST,
-        (LeaseToken::Renewal(_), Some(_)) => false,
-        // Any request on the lease itself, or a read or delete of the lease's contender key.
-        (LeaseToken::Holder(_), None) => is_lease || (method != Method::PUT && is_contender()),
+    use LeaseToken::{Holder, Renewal};
+    match (token, route, uri.query()) {
+        (Renewal(_) | Holder(_), Route::RenewLease, None) => is_lease(),
+        (Holder(_), Route::GetLease | Route::RevokeLease, None) => is_lease(),
+        (Holder(_), Route::GetKey | Route::DeleteKey, None) => is_contender(),
         // A list of the contenders.
-        (LeaseToken::Holder(_), Some(query)) => {
-            path == "/v1/kv" && QueryParams::parse(query, &["prefix", "limit", "next"]).is_ok()
+        (Holder(_), Route::ListKeys, Some(query)) => {
+            QueryParams::parse(query, &["prefix", "limit", "next"]).is_ok()
         }
+        _ => false,
     }
 }
 

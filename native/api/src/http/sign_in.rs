@@ -8,7 +8,9 @@ use axum::http::{HeaderValue, Method, Request, StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::route;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::Route;
 use ring::digest::{SHA256, digest};
 
 const PAGE: &str = include_str!("../../sign_in/index.html");
@@ -100,7 +102,7 @@ pub fn selects_console(request: &Request<Body>) -> bool {
 }
 
 fn is_console(request: &Request<Body>) -> bool {
-    matches!(request.uri().path(), "/" | "/index.html") && request.method() == Method::GET
+    request.method() == Method::GET && route::of(request.extensions()) == Route::Page
 }
 
 fn has_flag(request: &Request<Body>, name: &str) -> bool {

@@ -67,7 +67,7 @@ pub async fn handle(
     let is_preflight = request.method() == Method::OPTIONS;
     let is_timed = !is_preflight && stats::is_client_request(&state.node, &request);
     let started = is_timed.then(Instant::now);
-    observe::restore_headers(&mut request);
+    observe::restore_headers(route, &mut request);
     let cors_origin = cors::take_member_origin(&state.node, &state.console_urls, &mut request);
     let error_style = ErrorStyle::of(&request);
     let host_check = check_host(&state.guard, &mut request);
@@ -246,7 +246,7 @@ async fn admit(
 ) -> HttpResult {
     // Authenticate before taking a permit, because password hashing may queue for a long time.
     if state.needs_authentication(&request) {
-        request = Box::pin(checks::authenticate(&state.users, request)).await?;
+        request = Box::pin(checks::authenticate(&state.users, route, request)).await?;
     }
     let mut _permits = None;
     let mut has_waited = false;
@@ -262,7 +262,7 @@ async fn admit(
     }
     // The caller may have lost its permissions while it waited, so authenticate it again.
     if has_waited && state.needs_authentication(&request) {
-        request = Box::pin(checks::authenticate(&state.users, request)).await?;
+        request = Box::pin(checks::authenticate(&state.users, route, request)).await?;
     }
     let mut request = validation::check(request).await?;
     let target_url = node_selection::target_url(&state.node, &request)?;

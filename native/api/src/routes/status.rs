@@ -24,6 +24,7 @@ use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
 use raftwerk_peers::seeds::PREFER_NO_WAIT;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::Route;
 use std::sync::Arc;
 use tokio::time::timeout;
 
@@ -47,7 +48,7 @@ pub(crate) async fn cluster(
     // password hash, which only the console has a use for.
     if request.headers.contains_key("x-requested-with") {
         let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
-        let presented = credentials(request.uri.path(), &request.headers, remote);
+        let presented = credentials(Route::Status, &request.headers, remote);
         if let Ok(Caller::User(name, _)) = users.identify(presented, RequiredAccess::User).await {
             status.user = Some(name);
         }

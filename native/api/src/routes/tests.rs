@@ -38,8 +38,8 @@ async fn describe(line: &str) -> String {
         is_node: true,
         may_use_node_routes: true,
     };
-    let access = |remote| checks::required_access(path, remote);
-    let certificate = checks::credentials(path, &head.headers, Some(&node));
+    let access = |remote| checks::required_access(route, remote);
+    let certificate = checks::credentials(route, &head.headers, Some(&node));
     let is_audited = |prefixes: &[String]| {
         audit::actions(&AuditLog::new(prefixes), &head.method, &head.uri).is_some()
     };
