@@ -15,14 +15,14 @@ use crate::service::group::RequestContext;
 use crate::service::users::{RequiredAccess, Users};
 use axum::body::Body;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
+use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_core::ReadPath;
 use raftwerk_net::listener::mark_relayed;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Caller, ROOT};
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
-use raftwerk_wire::routes::{Access, Route};
+use raftwerk_wire::routes::{Access, Freshness, Route};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -52,28 +52,26 @@ pub(crate) struct UnconfirmedSettings(pub u64);
 ///
 /// A write in a client session is excluded. It is retried across elections, and a newly elected
 /// leader cannot tell at first whether the users and roles are current.
-pub(crate) fn detects_outdated_settings(request: &Parts) -> bool {
-    let path = request.uri.path();
+pub(crate) fn detects_outdated_settings(route: Route, request: &Parts) -> bool {
     let query = request.uri.query().unwrap_or_default();
     // Only the default way of updating the settings (a `Follower` read) is skipped, so a GET with
     // `read=stale` or `read=quorum` is excluded. With `node=`, another node may execute the
     // request. A query with `%` is excluded too, because percent-encoding could hide these
     // parameters.
-    (path.starts_with("/v1/kv/") || path == "/v1/txn")
+    route.policy().users == Freshness::Late
         && !request.headers.contains_key(HEADER_SESSION)
-        && settings_read_path(request) == Some(ReadPath::Follower)
+        && settings_read_path(route, request) == Some(ReadPath::Follower)
         && !query.contains("node=")
         && !query.contains('%')
 }
 
 /// The kind of read that brings the cluster settings (users and roles) up to date before a request
 /// is admitted. `None` for diagnostics and stale reads, which must also work on an isolated node.
-pub(crate) fn settings_read_path(request: &Parts) -> Option<ReadPath> {
+pub(crate) fn settings_read_path(route: Route, request: &Parts) -> Option<ReadPath> {
     let has = |parameter| has_parameter(request, parameter);
-    match request.uri.path() {
-        "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => None,
+    match route.policy().users {
+        Freshness::Local => None,
         _ if !request.method.is_safe() => Some(ReadPath::Follower),
-        "/v1/cluster/members" | "/v1/figures" | "/v1/ranges" => None,
         _ if has("read=stale") => None,
         _ if has("read=quorum") => Some(ReadPath::Quorum),
         _ => Some(ReadPath::Follower),
@@ -83,19 +81,6 @@ pub(crate) fn settings_read_path(request: &Parts) -> Option<ReadPath> {
 fn has_parameter(request: &Parts, parameter: &str) -> bool {
     let query = request.uri.query().unwrap_or_default();
     query.split('&').any(|pair| pair == parameter)
-}
-
-/// Whether the request's handler runs with the node's own permissions. Nothing checks the client
-/// after this point, so the node must first fetch the latest settings, even if its own copy says
-/// that authentication is disabled.
-pub(crate) fn acts_as_node(request: &Request<Body>) -> bool {
-    const PATHS: [&str; 4] = [
-        "/v1/ranges",
-        "/v1/ranges/plan",
-        "/v1/restore",
-        "/v1/cluster/ids",
-    ];
-    request.method() == Method::POST && PATHS.contains(&request.uri().path())
 }
 
 /// The headers that authenticate the same user when this node calls another node. By now,
@@ -142,7 +127,7 @@ pub(crate) async fn authenticate(
     let required_access = required_access(route, remote);
     if supervisor::is_from_supervisor(&request.headers) {
         request.extensions.insert(Caller::Supervisor);
-    } else if detects_outdated_settings(&request)
+    } else if detects_outdated_settings(route, &request)
         // Fast path: identify the caller by this node's copy of the users and roles, and leave
         // the credentials in the request. If execution shows that the copy was outdated, the
         // caller is identified again.
@@ -152,7 +137,7 @@ pub(crate) async fn authenticate(
         request.extensions.insert(caller);
         request.extensions.insert(UnconfirmedSettings(revision));
     } else if required_access != RequiredAccess::Public {
-        match settings_read_path(&request) {
+        match settings_read_path(route, &request) {
             Some(path) => users.main.read_settings(RequestContext::NODE, path).await?,
             None => refresh_if_reachable(users, &request).await?,
         }

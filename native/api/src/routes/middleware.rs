@@ -27,7 +27,7 @@ use raftwerk_net::rejections::Limit;
 use raftwerk_net::route;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::routes::{self, Policy, Route};
+use raftwerk_wire::routes::{self, Freshness, Policy, Route};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -245,7 +245,7 @@ async fn admit(
     next: Next,
 ) -> HttpResult {
     // Authenticate before taking a permit, because password hashing may queue for a long time.
-    if state.needs_authentication(&request) {
+    if state.needs_authentication(route, &request) {
         request = Box::pin(checks::authenticate(&state.users, route, request)).await?;
     }
     let mut _permits = None;
@@ -261,7 +261,7 @@ async fn admit(
         _permits = Some(acquired.await.ok_or_else(overloaded)?);
     }
     // The caller may have lost its permissions while it waited, so authenticate it again.
-    if has_waited && state.needs_authentication(&request) {
+    if has_waited && state.needs_authentication(route, &request) {
         request = Box::pin(checks::authenticate(&state.users, route, request)).await?;
     }
     let mut request = validation::check(request).await?;
@@ -304,10 +304,10 @@ impl HttpState {
         }
     }
 
-    fn needs_authentication(&self, request: &Request<Body>) -> bool {
+    fn needs_authentication(&self, route: Route, request: &Request<Body>) -> bool {
         self.node.local_settings.may_require_auth()
             || supervisor::is_from_supervisor(request.headers())
-            || checks::acts_as_node(request)
+            || route.policy().users == Freshness::Always
     }
 }
 
