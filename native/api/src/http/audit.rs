@@ -18,16 +18,17 @@ use raftwerk_node::access::Caller;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_REVISION};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::routes::{self, NodeParameter, Route};
 use std::sync::Arc;
 
 /// The extractor with which a handler adds details. It is `None` unless the request is logged.
 pub type Audit = Option<Extension<Arc<Entry>>>;
 
 /// Opens the entry of an authenticated request, if it needs one, and adds it as an extension.
-pub fn open(log: &Arc<AuditLog>, request: &mut Request<Body>) -> Option<Arc<Entry>> {
-    let actions = actions(log, request.method(), request.uri())?;
+pub fn open(log: &Arc<AuditLog>, route: Route, request: &mut Request<Body>) -> Option<Arc<Entry>> {
+    let actions = actions(log, route, request.method(), request.uri())?;
     let remote = request.extensions().get::<Arc<Remote>>()?;
-    if remote.may_use_node_routes && is_logged_by_sender(request.uri(), request.headers()) {
+    if remote.may_use_node_routes && is_logged_by_sender(route, request.headers()) {
         return None;
     }
     let caller = request.extensions().get().unwrap_or(&Caller::Anonymous);
@@ -57,9 +58,9 @@ pub fn close(entry: &Entry, result: &HttpResult) {
 }
 
 /// Records a request that was not admitted to its route, if its sender is a user.
-pub fn record_denial(users: &Users, request: &Parts, presented: &Credentials) {
+pub fn record_denial(users: &Users, route: Route, request: &Parts, presented: &Credentials) {
     let log = &users.node.audit;
-    if let Some(actions) = actions(log, &request.method, &request.uri)
+    if let Some(actions) = actions(log, route, &request.method, &request.uri)
         && let Some(remote) = request.extensions.get::<Arc<Remote>>()
         && let Some((caller, _)) = users.recognize(presented.clone())
     {
@@ -80,37 +81,46 @@ fn outcome(status: u16) -> Outcome {
 
 /// Whether another node has passed the request on for its client. Nodes do that on only two of the
 /// audited routes, so the headers hide no other request.
-fn is_logged_by_sender(uri: &Uri, headers: &HeaderMap) -> bool {
-    match uri.path() {
-        "/v1/backup" => headers.contains_key(HEADER_FORWARDED),
-        path => path.starts_with("/v1/kv/") && is_relayed(headers),
+fn is_logged_by_sender(route: Route, headers: &HeaderMap) -> bool {
+    match route {
+        Route::Backup => headers.contains_key(HEADER_FORWARDED),
+        _ => route.policy().node == NodeParameter::Proxy && is_relayed(headers),
     }
 }
 
 /// What a request does, as far as its URL tells. `None` if it is not logged.
-pub(crate) fn actions(log: &AuditLog, method: &Method, uri: &Uri) -> Option<Vec<Action>> {
+pub(crate) fn actions(
+    log: &AuditLog,
+    route: Route,
+    method: &Method,
+    uri: &Uri,
+) -> Option<Vec<Action>> {
+    let is_logged = match route.policy().audit {
+        routes::Audit::No => false,
+        routes::Audit::ByKey => log.has_prefixes(),
+        routes::Audit::Always => true,
+    };
+    if !is_logged || !route.allows(method.as_str()) {
+        return None;
+    }
     let path = uri.path();
     let query = || QueryParams::read(uri.query().unwrap_or_default()).ok();
-    let action = match (method.as_str(), path) {
-        ("GET", "/v1/backup") => Action::backup(),
-        ("POST", "/v1/access") => Action::new("change users or roles"),
-        ("POST", "/v1/cluster/members") => Action::new("change the members"),
-        ("POST", "/v1/compact") => Action::compact(query()?.number("revision").ok()?),
-        ("POST", "/v1/restore") => match query()?.text("do").ok()?? {
+    let action = match route {
+        Route::PutKey => log.put(&query::key(path).ok()?)?,
+        Route::DeleteKey => log.delete(&Keys::One(query::key(path).ok()?.into()))?,
+        Route::Txn | Route::RevokeLease => return Some(Vec::new()),
+        Route::Backup => Action::backup(),
+        Route::ChangeAccess => Action::new("change users or roles"),
+        Route::ChangeMembers => Action::new("change the members"),
+        Route::RemoveMember => Action::new("remove a member"),
+        Route::Compact => Action::compact(query()?.number("revision").ok()?),
+        Route::Restore => match query()?.text("do").ok()?? {
             step @ ("begin" | "finish" | "abort") => Action::new(format!("{step} a restore")),
             "merge" => Action::new("begin a restore that merges keys"),
             "recover" => Action::new("begin a recovery"),
             _ => return None,
         },
-        ("DELETE", _) if path.starts_with("/v1/cluster/members/") => Action::new("remove a member"),
-        _ if !log.has_prefixes() => return None,
-        ("POST", "/v1/txn") => return Some(Vec::new()),
-        ("PUT", _) if path.starts_with("/v1/kv/") => log.put(&query::key(path).ok()?)?,
-        ("DELETE", _) if path.starts_with("/v1/kv/") => {
-            log.delete(&Keys::One(query::key(path).ok()?.into()))?
-        }
-        ("DELETE", _) if path.starts_with("/v1/leases/") => return Some(Vec::new()),
-        _ => return None,
+        _ => Action::new(format!("{method} {}", route.path())),
     };
     Some(vec![action])
 }

@@ -153,7 +153,8 @@ pub(crate) async fn authenticate(
             return Ok(Request::from_parts(request, body));
         }
         let caller = users.identify(presented.clone(), required_access).await;
-        let caller = caller.inspect_err(|_| audit::record_denial(users, &request, &presented))?;
+        let caller =
+            caller.inspect_err(|_| audit::record_denial(users, route, &request, &presented))?;
         if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &presented) {
             let token = HeaderValue::try_from(token).expect("a token is plain text");
             request.headers.insert(header::AUTHORIZATION, token);

@@ -266,7 +266,7 @@ async fn admit(
     }
     let mut request = validation::check(request).await?;
     let target_url = node_selection::target_url(&state.node, &request)?;
-    let entry = audit::open(&state.node.audit, &mut request);
+    let entry = audit::open(&state.node.audit, route, &mut request);
     let result = match target_url {
         // Responses outside `/v1/` are not charged to the memory budget here. The web UI's files
         // are static, and the etcd gateway charges each message itself.

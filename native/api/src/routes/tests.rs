@@ -41,7 +41,7 @@ async fn describe(line: &str) -> String {
     let access = |remote| checks::required_access(route, remote);
     let certificate = checks::credentials(route, &head.headers, Some(&node));
     let is_audited = |prefixes: &[String]| {
-        audit::actions(&AuditLog::new(prefixes), &head.method, &head.uri).is_some()
+        audit::actions(&AuditLog::new(prefixes), route, &head.method, &head.uri).is_some()
     };
     let takes_range = async |name| {
         validation::check(with_header("raftwerk-range", name))
