@@ -16,21 +16,25 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::{NodeParameter, Route};
 
 /// The URL of the node that `?node=` selects, unless it is this node.
 ///
 /// # Errors
 /// The node does not exist, or this kind of request cannot be proxied.
-pub fn target_url(node: &LocalNode, request: &Request<Body>) -> Result<Option<String>, ApiError> {
-    let path = request.uri().path();
+pub fn target_url(
+    node: &LocalNode,
+    route: Route,
+    request: &Request<Body>,
+) -> Result<Option<String>, ApiError> {
     let query = request.uri().query();
     let Some(query) = query.filter(|query| query.contains("node")) else {
         return Ok(None);
     };
     // A request that another node has proxied still carries the client's `?node=`, which must not
-    // redirect it again. `/v1/observe` handles the parameter itself.
+    // redirect it again.
     let is_forwarded = request.headers().contains_key(HEADER_FORWARDED);
-    if is_forwarded || !path.starts_with("/v1/") || path == "/v1/observe" {
+    if is_forwarded || route.policy().node == NodeParameter::Skip {
         return Ok(None);
     }
     let chosen = QueryParams::read(query)?.number("node")?;
@@ -41,7 +45,7 @@ pub fn target_url(node: &LocalNode, request: &Request<Body>) -> Result<Option<St
         let message = format!("there is no node {chosen}. Nothing was done");
         return Err(ApiError::new(ErrorKind::NoSuchNode, message));
     };
-    if !path.starts_with("/v1/kv/") {
+    if route.policy().node == NodeParameter::Check {
         let me = node.id;
         let message = format!(
             "this is node {me}, not node {chosen}. Nothing was done; send the \

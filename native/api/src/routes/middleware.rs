@@ -3,7 +3,7 @@
 
 use super::cors;
 use crate::auth::login::supervisor;
-use crate::console::{observe, probe, stats};
+use crate::console::{observe, stats};
 use crate::http::response::HttpResult;
 use crate::http::sign_in::{ErrorStyle, Visit};
 use crate::http::{audit, checks, node_selection, sign_in, validation};
@@ -27,17 +27,13 @@ use raftwerk_net::rejections::Limit;
 use raftwerk_net::route;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::routes::{self, Freshness, Policy, Route};
+use raftwerk_wire::routes::{self, ClusterId, Freshness, Policy, Route};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
-
-/// Routes whose responses carry the cluster ID. Their clients reconnect, and must notice a replaced
-/// cluster.
-pub(super) const CLUSTER_ID_ROUTES: [&str; 2] = ["/v1/watch", "/v1/leases"];
 
 /// The middleware's state, and the settings for routes that do not use the store.
 pub(crate) struct HttpState {
@@ -60,19 +56,16 @@ pub async fn handle(
     next: Next,
 ) -> Response<Body> {
     let route = route::of(request.extensions());
-    let returns_cluster_id = CLUSTER_ID_ROUTES
-        .iter()
-        .any(|path| request.uri().path().starts_with(path));
     // Only client requests are timed for the console's charts.
     let is_preflight = request.method() == Method::OPTIONS;
-    let is_timed = !is_preflight && stats::is_client_request(&state.node, &request);
+    let is_timed = !is_preflight && stats::is_client_request(&state.node, route, &request);
     let started = is_timed.then(Instant::now);
     observe::restore_headers(route, &mut request);
     let cors_origin = cors::take_member_origin(&state.node, &state.console_urls, &mut request);
     let error_style = ErrorStyle::of(&request);
     let host_check = check_host(&state.guard, &mut request);
     let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
-    let result = match host_check.and_then(|()| check_cluster(&state.node, &request)) {
+    let result = match host_check.and_then(|()| check_cluster(&state.node, route, &request)) {
         Err(error) => Err(error),
         // A CORS preflight needs only the headers that are added below.
         Ok(()) if cors_origin.is_some() && is_preflight => Ok(Response::default()),
@@ -94,7 +87,9 @@ pub async fn handle(
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
         .or_insert_with(|| HeaderValue::from(state.node.id.0));
-    if returns_cluster_id && let Ok(id) = HeaderValue::from_str(&state.node.cluster) {
+    if route.policy().cluster == ClusterId::Return
+        && let Ok(id) = HeaderValue::from_str(&state.node.cluster)
+    {
         headers.insert(HEADER_CLUSTER, id);
     }
     if route.is_native() {
@@ -219,10 +214,8 @@ fn check_host(guard: &Guard, request: &mut Request<Body>) -> Result<(), ApiError
 }
 
 /// Rejects a request for another cluster, whose revisions and leases are meaningless here.
-fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiError> {
-    // The CLI and the console use these routes to find a live endpoint, and after a rejection there
-    // they would only report that no endpoint responds.
-    let is_exempt = ["/v1/cluster", probe::PATH].contains(&request.uri().path());
+fn check_cluster(node: &LocalNode, route: Route, request: &Request<Body>) -> Result<(), ApiError> {
+    let is_exempt = route.policy().cluster == ClusterId::Skip;
     match request.headers().get(HEADER_CLUSTER) {
         Some(id) if *id != *node.cluster && !is_exempt => {
             let message = format!(
@@ -265,7 +258,7 @@ async fn admit(
         request = Box::pin(checks::authenticate(&state.users, route, request)).await?;
     }
     let mut request = validation::check(request).await?;
-    let target_url = node_selection::target_url(&state.node, &request)?;
+    let target_url = node_selection::target_url(&state.node, route, &request)?;
     let entry = audit::open(&state.node.audit, route, &mut request);
     let result = match target_url {
         // Responses outside `/v1/` are not charged to the memory budget here. The web UI's files

@@ -2,7 +2,7 @@
 //!
 //! A change to `recorded.txt` is a change to who may do what. Run with `RAFTWERK_REWRITE=1` to accept it.
 
-use super::{cors, middleware};
+use super::cors;
 use crate::auth::audit::AuditLog;
 use crate::auth::login::Credentials;
 use crate::http::reverse_proxy::ProxyRequest;
@@ -51,7 +51,6 @@ async fn describe(line: &str) -> String {
     let proxied = ProxyRequest::read(with_header("accept", "*/*"), 0)
         .await
         .unwrap();
-    let is_under = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
     #[rustfmt::skip]
     let words = [
         ("public", access(None) == RequiredAccess::Public),
@@ -76,7 +75,7 @@ async fn describe(line: &str) -> String {
         ("cancellable", route.is_cancellable()),
         ("any-range", takes_range("shop").await),
         ("only-main", takes_range("main").await && !takes_range("shop").await),
-        ("cluster-id", is_under(&middleware::CLUSTER_ID_ROUTES)),
+        ("cluster-id", policy.cluster == ClusterId::Return),
         ("cors", cors::is_used_by_pages(path)),
     ];
     let words = words.iter().filter(|(_, applies)| *applies);

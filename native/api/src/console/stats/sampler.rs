@@ -13,6 +13,7 @@ use raftwerk_channels::stats::usage::Usage;
 use raftwerk_channels::stats::{GroupSample, History, Sample};
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::ids::GroupId;
+use raftwerk_wire::routes::{Charts, Route};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -77,12 +78,13 @@ impl Sampler {
 
 /// Whether a request counts in this node's charts: it concerns keys or leases, and no other node
 /// counts it.
-pub fn is_client_request(node: &LocalNode, request: &Request<Body>) -> bool {
-    let path = request.uri().path();
-    let routes = ["/v1/kv", "/v1/txn", "/v1/leases"];
-    routes.iter().any(|route| path.starts_with(route))
+pub fn is_client_request(node: &LocalNode, route: Route, request: &Request<Body>) -> bool {
+    route.policy().charts == Charts::Timed
         && !request.headers().contains_key(HEADER_FORWARDED)
-        && !matches!(node_selection::target_url(node, request), Ok(Some(_)))
+        && !matches!(
+            node_selection::target_url(node, route, request),
+            Ok(Some(_))
+        )
 }
 
 impl Sampler {
