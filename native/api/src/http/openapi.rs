@@ -1,8 +1,7 @@
 //! `GET /v1/openapi.json`: the API as an OpenAPI document. Bodies come from the types, the rest
 //! from here.
 //!
-//! docs/reference/http-api.md is generated from this document, and a test compares it with the
-//! actual routes.
+//! docs/reference/http-api.md is generated from this document.
 //!
 //! Nodes also validate requests against this table: `validation` rejects whatever it does not list
 //! for a route.
@@ -16,7 +15,6 @@ use ValueType::{
     Any, Bytes, Cursor, ETag, EventId, Events, Flag, Id, Key, Number, OneOf, Positive, RangeName,
     Signed, SignedOr, Star, Text, Type,
 };
-use axum::http::Method;
 use raftwerk_kv::MAX_KEY_BYTES;
 use raftwerk_wire::access::{AccessChange, AccessList, Login, Token};
 use raftwerk_wire::client::health::{AlarmList, Compaction};
@@ -29,6 +27,7 @@ use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::ranges::{RangeChange, RangePlan, RangesView};
 use raftwerk_wire::recording::ClusterRecording;
+use raftwerk_wire::routes::{RangeHeader, Route};
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use raftwerk_wire::watch::{EVENT_STREAM, WatchUpdate};
 use serde_json::{Value, json};
@@ -232,10 +231,6 @@ const EVERYWHERE: Parameter = (
     "Forward the fault to the other affected nodes",
 );
 
-/// Routes with these prefixes operate on one store, and accept the [`RANGE`] header.
-#[rustfmt::skip]
-const STORE_ROUTES: [&str; 11] = ["/v1/kv", "/v1/compact", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore", "/v1/sessions", "/v1/tokens"];
-
 #[rustfmt::skip]
 const GET: &[Parameter] = &[
     KEY,
@@ -365,11 +360,9 @@ const FIGURES: &[Parameter] = &[(
     "Number of recent samples, up to 600",
 )];
 
-/// A route's method, path, operation ID, summary, parameters, request body, success status and
-/// response body. Generated clients name their methods after the IDs, so those must not change.
+/// A route's operation ID, summary, parameters, request body, success status and response body.
+/// Generated clients name their methods after the IDs, so those must not change.
 type Operation = (
-    &'static str,
-    &'static str,
     &'static str,
     &'static str,
     &'static [Parameter],
@@ -378,47 +371,59 @@ type Operation = (
     Option<ValueType>,
 );
 
+/// Describes a route, or returns `None` if the document omits it.
 #[rustfmt::skip]
-const OPERATIONS: &[Operation] = &[
-    ("get", "/v1/kv", "listKeys", "List keys in sorted order", LIST, None, 200, Some(Type("ListPage"))),
-    ("get", "/v1/kv/{key}", "getKey", "Read a key", GET, None, 200, Some(Bytes)),
-    ("put", "/v1/kv/{key}", "putKey", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
-    ("delete", "/v1/kv/{key}", "deleteKey", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
-    ("get", "/v1/browse", "browseKeys", "List folders, search keys, or list deleted keys", BROWSE, None, 200, Some(Type("BrowsePage"))),
-    ("get", "/v1/versions", "listVersions", "List the versions of a key, newest first", VERSIONS, None, 200, Some(Type("VersionPage"))),
-    ("post", "/v1/txn", "runTransaction", "Run a transaction", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
-    ("post", "/v1/leases", "grantLease", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
-    ("get", "/v1/leases", "listLeases", "List leases, 1,000 per page", LEASES, None, 200, Some(Type("LeaseList"))),
-    ("get", "/v1/leases/{id}", "getLease", "Get a lease's remaining TTL and keys", &[LEASE], None, 200, Some(Type("LeaseDetails"))),
-    ("post", "/v1/leases/{id}", "renewLease", "Renew a lease", &[LEASE], None, 200, Some(Type("LeaseTime"))),
-    ("delete", "/v1/leases/{id}", "revokeLease", "Revoke a lease and atomically delete its keys", &[LEASE], None, 204, None),
-    ("get", "/v1/watch", "watch", "Watch a key or prefix", WATCH, None, 200, Some(Events)),
-    ("get", "/v1/backup", "downloadBackup", "Download a consistent backup", BACKUP, None, 200, Some(Bytes)),
-    ("post", "/v1/restore", "restoreBackup", "Run one step of a full restore", RESTORE, Some(Bytes), 204, None),
-    ("post", "/v1/compact", "compact", "Discard the history before a revision", COMPACT, None, 200, Some(Type("Compaction"))),
-    ("get", "/v1/alarms", "listAlarms", "List active alarms", &[], None, 200, Some(Type("AlarmList"))),
-    ("delete", "/v1/alarms", "disarmAlarms", "Disarm alarms of one type", DISARM, None, 200, Some(Type("AlarmList"))),
-    ("post", "/v1/sessions", "openSession", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
-    ("delete", "/v1/sessions/{id}", "closeSession", "Close a session", &[SESSION], None, 204, None),
-    ("post", "/v1/tokens", "createToken", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),
-    ("get", "/v1/access", "getAccess", "List users and roles", &[], None, 200, Some(Type("AccessList"))),
-    ("post", "/v1/access", "changeAccess", "Change users and roles", &[], Some(Type("AccessChange")), 204, None),
-    ("get", "/v1/cluster", "getStatus", "Get this node's view of the cluster", &[], None, 200, Some(Type("Status"))),
-    ("get", "/v1/cluster/members", "listMembers", "List the members", &[], None, 200, Some(Type("MemberList"))),
-    ("post", "/v1/cluster/members", "changeMembers", "Change the membership", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
-    ("delete", "/v1/cluster/members/{id}", "removeMember", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
-    ("post", "/v1/cluster/transfer", "transferLeadership", "Transfer leadership", &[TRANSFER_RANGE], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
-    ("get", "/v1/ranges", "listRanges", "List ranges, their leaders and recent placement decisions", &[], None, 200, Some(Type("RangesView"))),
-    ("post", "/v1/ranges", "changeRanges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
-    ("post", "/v1/ranges/plan", "planRangeChange", "Validate a range change without applying it", &[], Some(Type("RangeChange")), 200, Some(Type("RangePlan"))),
-    ("get", "/v1/past", "downloadRecording", "Download a recording of the last ten minutes", PAST, None, 200, Some(Type("ClusterPast"))),
-    ("get", "/v1/figures", "getStatistics", "Get the statistics shown in the console", FIGURES, None, 200, Some(Type("Figures"))),
-    ("post", "/v1/chaos", "injectFault", "Inject a fault (requires `--enable-chaos`)", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
-    ("get", "/v1/openapi.json", "getOpenApi", "Get this API as an OpenAPI 3.1 document", &[], None, 200, Some(Any)),
-    ("get", "/metrics", "getMetrics", "Get Prometheus metrics", &[], None, 200, Some(Text)),
-    ("get", "/healthz", "checkLiveness", "Check liveness", &[], None, 200, Some(Text)),
-    ("get", "/readyz", "checkReadiness", "Check readiness", &[], None, 200, Some(Text)),
-];
+const fn operation(route: Route) -> Option<Operation> {
+    Some(match route {
+        Route::ListKeys => ("listKeys", "List keys in sorted order", LIST, None, 200, Some(Type("ListPage"))),
+        Route::GetKey => ("getKey", "Read a key", GET, None, 200, Some(Bytes)),
+        Route::PutKey => ("putKey", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
+        Route::DeleteKey => ("deleteKey", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
+        Route::Browse => ("browseKeys", "List folders, search keys, or list deleted keys", BROWSE, None, 200, Some(Type("BrowsePage"))),
+        Route::Versions => ("listVersions", "List the versions of a key, newest first", VERSIONS, None, 200, Some(Type("VersionPage"))),
+        Route::Txn => ("runTransaction", "Run a transaction", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
+        Route::GrantLease => ("grantLease", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
+        Route::ListLeases => ("listLeases", "List leases, 1,000 per page", LEASES, None, 200, Some(Type("LeaseList"))),
+        Route::GetLease => ("getLease", "Get a lease's remaining TTL and keys", &[LEASE], None, 200, Some(Type("LeaseDetails"))),
+        Route::RenewLease => ("renewLease", "Renew a lease", &[LEASE], None, 200, Some(Type("LeaseTime"))),
+        Route::RevokeLease => ("revokeLease", "Revoke a lease and atomically delete its keys", &[LEASE], None, 204, None),
+        Route::Watch => ("watch", "Watch a key or prefix", WATCH, None, 200, Some(Events)),
+        Route::Backup => ("downloadBackup", "Download a consistent backup", BACKUP, None, 200, Some(Bytes)),
+        Route::Restore => ("restoreBackup", "Run one step of a full restore", RESTORE, Some(Bytes), 204, None),
+        Route::Compact => ("compact", "Discard the history before a revision", COMPACT, None, 200, Some(Type("Compaction"))),
+        Route::ListAlarms => ("listAlarms", "List active alarms", &[], None, 200, Some(Type("AlarmList"))),
+        Route::DisarmAlarms => ("disarmAlarms", "Disarm alarms of one type", DISARM, None, 200, Some(Type("AlarmList"))),
+        Route::OpenSession => ("openSession", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
+        Route::CloseSession => ("closeSession", "Close a session", &[SESSION], None, 204, None),
+        Route::CreateToken => ("createToken", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),
+        Route::GetAccess => ("getAccess", "List users and roles", &[], None, 200, Some(Type("AccessList"))),
+        Route::ChangeAccess => ("changeAccess", "Change users and roles", &[], Some(Type("AccessChange")), 204, None),
+        Route::Status => ("getStatus", "Get this node's view of the cluster", &[], None, 200, Some(Type("Status"))),
+        Route::ListMembers => ("listMembers", "List the members", &[], None, 200, Some(Type("MemberList"))),
+        Route::ChangeMembers => ("changeMembers", "Change the membership", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
+        Route::RemoveMember => ("removeMember", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
+        Route::Transfer => ("transferLeadership", "Transfer leadership", &[], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
+        Route::ListRanges => ("listRanges", "List ranges, their leaders and recent placement decisions", &[], None, 200, Some(Type("RangesView"))),
+        Route::ChangeRanges => ("changeRanges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
+        Route::PlanRanges => ("planRangeChange", "Validate a range change without applying it", &[], Some(Type("RangeChange")), 200, Some(Type("RangePlan"))),
+        Route::Recording => ("downloadRecording", "Download a recording of the last ten minutes", PAST, None, 200, Some(Type("ClusterPast"))),
+        Route::Statistics => ("getStatistics", "Get the statistics shown in the console", FIGURES, None, 200, Some(Type("Figures"))),
+        Route::Chaos => ("injectFault", "Inject a fault (requires `--enable-chaos`)", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
+        Route::OpenApi => ("getOpenApi", "Get this API as an OpenAPI 3.1 document", &[], None, 200, Some(Any)),
+        Route::Metrics => ("getMetrics", "Get Prometheus metrics", &[], None, 200, Some(Text)),
+        Route::Liveness => ("checkLiveness", "Check liveness", &[], None, 200, Some(Text)),
+        Route::Readiness => ("checkReadiness", "Check readiness", &[], None, 200, Some(Text)),
+        // OpenAPI cannot describe WebSockets.
+        Route::Observe | Route::Peer
+        // Only nodes and the console call these.
+        | Route::Forwarding | Route::ReserveId | Route::NodeStatistics | Route::ConsoleProbe
+        // These follow etcd.
+        | Route::Gateway | Route::GatewayTxn | Route::GatewayStatus | Route::GatewayLease | Route::GatewayRenewal
+        | Route::EtcdHealth | Route::ReadinessCheck | Route::Version | Route::RangeVersion
+        // These are pages and errors.
+        | Route::Poll | Route::Page | Route::File | Route::EmptyKey | Route::Unknown => return None,
+    })
+}
 
 /// Builds the OpenAPI document. A node without `--lease-reads` omits that read mode.
 pub fn document(lease_reads: bool) -> Value {
@@ -456,9 +461,10 @@ pub fn document(lease_reads: bool) -> Value {
         "description": format!("{}\n\n{}", descriptions::OVERVIEW, headers::manual()),
         "version": env!("CARGO_PKG_VERSION"),
     });
-    for operation in OPERATIONS {
-        let (method, path, ..) = operation;
-        document["paths"][path][method] = describe(operation);
+    for inputs in Inputs::all() {
+        let method = inputs.route.method().to_ascii_lowercase();
+        let path = inputs.route.path().replace("{*", "{");
+        document["paths"][&path][&method] = describe(inputs, &method, &path);
     }
     document
 }
@@ -466,26 +472,18 @@ pub fn document(lease_reads: bool) -> Value {
 /// The parameters and body that a route accepts.
 #[derive(Clone, Copy)]
 pub struct Inputs {
-    operation: &'static Operation,
+    route: Route,
+    operation: Operation,
 }
 
 impl Inputs {
-    /// The inputs of a request's route, or `None` if the route is not documented.
-    pub fn of(method: &Method, path: &str) -> Option<Inputs> {
-        let method = match method.as_str() {
-            "HEAD" => "GET",
-            other => other,
-        };
-        // A placeholder such as `{key}` always ends its route, and matches any non-empty rest.
-        let matches = |route: &str| match route.split_once('{') {
-            Some((start, _)) => path.len() > start.len() && path.starts_with(start),
-            None => path == route,
-        };
-        let mut all = OPERATIONS.iter();
-        all.find(|(route_method, route, ..)| {
-            route_method.eq_ignore_ascii_case(method) && matches(route)
-        })
-        .map(|operation| Inputs { operation })
+    /// Returns `None` if the route is not documented.
+    pub fn of(route: Route) -> Option<Inputs> {
+        operation(route).map(|operation| Inputs { route, operation })
+    }
+
+    fn all() -> impl Iterator<Item = Inputs> {
+        Route::ALL.iter().copied().filter_map(Inputs::of)
     }
 
     /// The names of the route's parameters in a location: `query` or `header`.
@@ -496,32 +494,34 @@ impl Inputs {
 
     /// Whether the route takes a request body.
     pub fn has_body(self) -> bool {
-        let (_method, _path, _id, _summary, _parameters, body, ..) = self.operation;
+        let (_id, _summary, _parameters, body, ..) = self.operation;
         body.is_some()
     }
 
     fn parameters(self) -> impl Iterator<Item = &'static Parameter> {
-        let (_method, path, _id, _summary, parameters, ..) = self.operation;
-        let is_store_route = STORE_ROUTES.iter().any(|start| path.starts_with(start));
-        parameters.iter().chain(is_store_route.then_some(&RANGE))
+        let (_id, _summary, parameters, ..) = self.operation;
+        parameters.iter().chain(match self.route.policy().ranges {
+            RangeHeader::Store => Some(&RANGE),
+            RangeHeader::Leader => Some(&TRANSFER_RANGE),
+            RangeHeader::Main | RangeHeader::Reject | RangeHeader::Ignore => None,
+        })
     }
 }
 
 /// The OpenAPI operation object for a route.
-fn describe(operation: &'static Operation) -> Value {
-    let (method, path, id, about, _, body, status, response_body) = operation;
-    let parameters =
-        Inputs { operation }
-            .parameters()
-            .map(|(name, location, value_type, about)| {
-                json!({
-                    "name": name,
-                    "in": location,
-                    "description": about,
-                    "required": *location == "path",
-                    "schema": value_type.schema(),
-                })
-            });
+fn describe(inputs: Inputs, method: &str, path: &str) -> Value {
+    let (id, about, _, body, status, response_body) = inputs.operation;
+    let parameters = inputs
+        .parameters()
+        .map(|(name, location, value_type, about)| {
+            json!({
+                "name": name,
+                "in": location,
+                "description": about,
+                "required": *location == "path",
+                "schema": value_type.schema(),
+            })
+        });
     let mut success = json!({
         "description": response_body.and_then(ValueType::note).unwrap_or("Success"),
         "headers": headers::of_success(method, path),
@@ -543,7 +543,7 @@ fn describe(operation: &'static Operation) -> Value {
             },
         },
     });
-    if let Some(text) = descriptions::for_route(method, path) {
+    if let Some(text) = descriptions::for_route(inputs.route) {
         route["description"] = json!(text);
     }
     if let Some(value_type) = body {
@@ -584,12 +584,8 @@ mod tests {
     #[test]
     fn generated_client_has_method_names_revisions_and_raw_values() {
         let document = document(/* lease_reads */ false);
-        let ids = OPERATIONS.iter().map(|(method, path, ..)| {
-            document["paths"][path][method]["operationId"]
-                .as_str()
-                .unwrap()
-        });
-        assert_eq!(BTreeSet::from_iter(ids).len(), OPERATIONS.len());
+        let ids = Inputs::all().map(|inputs| inputs.operation.0);
+        assert_eq!(BTreeSet::from_iter(ids).len(), Inputs::all().count());
         let key = &document["paths"]["/v1/kv/{key}"];
         let read = &key["get"]["responses"]["200"];
         assert_eq!(

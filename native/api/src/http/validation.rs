@@ -16,28 +16,28 @@ use raftwerk_net::request_body;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_FORWARDED};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+use raftwerk_wire::routes::{RangeHeader, Route};
 
 /// Returns the request if its route uses all of its inputs.
 ///
 /// # Errors
 /// Names the part that would be ignored.
-pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
-    let path = request.uri().path();
-    // The etcd gateway (`/v3` and `/ranges/NAME/v3`) and the event stream are not in the OpenAPI
-    // document, so check only their headers.
-    if path.starts_with("/v3") || path.starts_with("/ranges/") {
-        check_headers(&request, |name| name == HEADER_RANGE)?;
-    } else if path == "/v1/observe" {
-        check_headers(&request, |_| false)?;
+pub async fn check(route: Route, request: Request<Body>) -> Result<Request<Body>, ApiError> {
+    if !route.allows(request.method().as_str()) {
+        return Ok(request);
     }
-    let inputs = Inputs::of(request.method(), path).filter(|_| path.starts_with("/v1/"));
-    let Some(inputs) = inputs else {
+    let ranges = route.policy().ranges;
+    let Some(inputs) = Inputs::of(route).filter(|_| route.is_native()) else {
+        // Of a route that the OpenAPI document omits, only the headers can be checked.
+        if ranges != RangeHeader::Ignore {
+            check_headers(&request, ranges, |_| false)?;
+        }
         return Ok(request);
     };
     if let Some(query) = request.uri().query() {
         QueryParams::parse(query, &Vec::from_iter(inputs.names("query")))?;
     }
-    check_headers(&request, |name| {
+    check_headers(&request, ranges, |name| {
         let mut names = inputs.names("header");
         names.any(|known| known.eq_ignore_ascii_case(name))
     })?;
@@ -60,7 +60,11 @@ pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
 }
 
 /// Checks conditional headers, and those that begin with `Raftwerk-`.
-fn check_headers(request: &Request<Body>, accepts: impl Fn(&str) -> bool) -> Result<(), ApiError> {
+fn check_headers(
+    request: &Request<Body>,
+    ranges: RangeHeader,
+    accepts: impl Fn(&str) -> bool,
+) -> Result<(), ApiError> {
     let headers = request.headers();
     // The forwarding node has already checked the request, and added its own headers.
     if headers.contains_key(HEADER_FORWARDED) {
@@ -78,7 +82,7 @@ fn check_headers(request: &Request<Body>, accepts: impl Fn(&str) -> bool) -> Res
             }
         } else if name.starts_with("raftwerk-") {
             let problem = match headers.get_all(name).iter().count() {
-                1 if accepts(name) || is_implied(request, name) => continue,
+                1 if accepts(name) || is_implied(request, ranges, name) => continue,
                 1 => "has no effect on this route",
                 _ => "was sent twice",
             };
@@ -89,15 +93,16 @@ fn check_headers(request: &Request<Body>, accepts: impl Fn(&str) -> bool) -> Res
     Ok(())
 }
 
-/// Whether a header that the route does not list only requests the route's default behavior.
-fn is_implied(request: &Request<Body>, name: &str) -> bool {
-    let path = request.uri().path();
+/// Whether the policy accepts a header, even if the route's parameters do not list it.
+fn is_implied(request: &Request<Body>, ranges: RangeHeader, name: &str) -> bool {
     match name {
         // The middleware has already checked these.
         supervisor::HEADER | HEADER_CLUSTER => true,
-        // The CLI probes endpoints on this route, with the headers of the request that follows.
-        HEADER_RANGE if path == "/v1/cluster" => true,
-        HEADER_RANGE => path.starts_with("/v1/cluster/") && request.headers()[name] == MAIN,
+        HEADER_RANGE => match ranges {
+            RangeHeader::Store | RangeHeader::Leader | RangeHeader::Ignore => true,
+            RangeHeader::Main => request.headers()[name] == MAIN,
+            RangeHeader::Reject => false,
+        },
         _ => false,
     }
 }

@@ -257,7 +257,7 @@ async fn admit(
     if has_waited && state.needs_authentication(route, &request) {
         request = Box::pin(checks::authenticate(&state.users, route, request)).await?;
     }
-    let mut request = validation::check(request).await?;
+    let mut request = validation::check(route, request).await?;
     let target_url = node_selection::target_url(&state.node, route, &request)?;
     let entry = audit::open(&state.node.audit, route, &mut request);
     let result = match target_url {

@@ -44,7 +44,7 @@ async fn describe(line: &str) -> String {
         audit::actions(&AuditLog::new(prefixes), route, &head.method, &head.uri).is_some()
     };
     let takes_range = async |name| {
-        validation::check(with_header("raftwerk-range", name))
+        validation::check(route, with_header("raftwerk-range", name))
             .await
             .is_ok()
     };

@@ -12,6 +12,7 @@ use raftwerk_net::guard::Guard;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::Route;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -53,16 +54,16 @@ async fn admit(
         let message = "too many requests are in progress. Nothing was done; try again shortly";
         return Limit::Requests.overloaded(message).into_response();
     };
-    let path = request.uri().path();
+    let route = raftwerk_net::route::of(request.extensions());
     let query = request.uri().query().unwrap_or_default();
     // `?node=N` sends a request to one node, but the supervisor serves these two routes itself.
     let has_node_parameter = || !matches!(take_node(query), Ok((None, _other_parameters)));
-    if matches!(path, "/v1/chaos" | "/v1/past") && has_node_parameter() {
+    if matches!(route, Route::Chaos | Route::Recording) && has_node_parameter() {
         let message = "`raftwerk play` serves this route for all nodes. Nothing was done; omit the node \
              parameter";
         return ApiError::new(ErrorKind::BadParameter, message).into_response();
     }
-    match validation::check(request).await {
+    match validation::check(route, request).await {
         Ok(request) => next.run(request).await,
         Err(error) => error.into_response(),
     }

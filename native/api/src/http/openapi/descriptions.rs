@@ -1,28 +1,30 @@
 //! Long-form Markdown descriptions for the OpenAPI document.
 
+use raftwerk_wire::routes::Route;
+
 /// Details about a route, if its summary and parameters are not enough.
-pub fn for_route(method: &str, path: &str) -> Option<&'static str> {
-    Some(match (method, path) {
-        ("get", "/v1/kv") => LIST,
-        ("get", "/v1/kv/{key}") => GET,
-        ("put" | "delete", "/v1/kv/{key}") => WRITE,
-        ("get", "/v1/browse") => BROWSE,
-        ("get", "/v1/versions") => VERSIONS,
-        ("post", "/v1/txn") => TXN,
-        ("post", "/v1/leases/{id}") => RENEW,
-        ("get", "/v1/watch") => WATCH,
-        ("get", "/v1/backup") => BACKUP,
-        ("post", "/v1/restore") => RESTORE,
-        ("post", "/v1/sessions") => SESSIONS,
-        ("post", "/v1/tokens") => TOKENS,
-        ("post", "/v1/access") => ACCESS,
-        ("post", "/v1/cluster/members") => MEMBERS,
-        ("post", "/v1/ranges") => RANGES,
-        ("get", "/v1/past") => PAST,
-        ("get", "/v1/figures") => FIGURES,
-        ("get", "/healthz") => LIVENESS,
-        ("get", "/readyz") => READINESS,
-        ("post", "/v1/compact") => COMPACT,
+pub fn for_route(route: Route) -> Option<&'static str> {
+    Some(match route {
+        Route::ListKeys => LIST,
+        Route::GetKey => GET,
+        Route::PutKey | Route::DeleteKey => WRITE,
+        Route::Browse => BROWSE,
+        Route::Versions => VERSIONS,
+        Route::Txn => TXN,
+        Route::RenewLease => RENEW,
+        Route::Watch => WATCH,
+        Route::Backup => BACKUP,
+        Route::Restore => RESTORE,
+        Route::OpenSession => SESSIONS,
+        Route::CreateToken => TOKENS,
+        Route::ChangeAccess => ACCESS,
+        Route::ChangeMembers => MEMBERS,
+        Route::ChangeRanges => RANGES,
+        Route::Recording => PAST,
+        Route::Statistics => FIGURES,
+        Route::Liveness => LIVENESS,
+        Route::Readiness => READINESS,
+        Route::Compact => COMPACT,
         _ => return None,
     })
 }

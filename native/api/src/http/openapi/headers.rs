@@ -1,7 +1,7 @@
 //! The documented headers. The OpenAPI document, its manual page and CORS all list these.
 
+use super::Inputs;
 use super::ValueType::{self, ETag, Number, RangeName, Text};
-use super::{Inputs, OPERATIONS};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -45,8 +45,7 @@ const RETRY_AFTER: Header = (
 
 /// The names of all request headers, in lower case.
 pub fn of_requests() -> BTreeSet<String> {
-    let routes = OPERATIONS.iter().map(|operation| Inputs { operation });
-    let names = routes.flat_map(|inputs| inputs.names("header"));
+    let names = Inputs::all().flat_map(|inputs| inputs.names("header"));
     let names = names.chain(COMMON).chain(CACHE_HEADERS);
     names.map(str::to_ascii_lowercase).collect()
 }
