@@ -13,35 +13,12 @@
 //! | `console` | The routes behind the web UI's console |
 //! | `routes`, `forwarded` | The middleware and status routes; the receiving side of forwarding |
 //!
-//! | Route | Module |
-//! |---|---|
-//! | `/v1/kv`, `/v1/kv/{key}` | `http::kv` |
-//! | `/v1/browse`, `/v1/versions` | `console::browse` |
-//! | `/v1/txn` | `http::txn` |
-//! | `/v1/leases`, `/v1/leases/{id}` | `http::leases` |
-//! | `/v1/watch` | `http::watch` |
-//! | `/v1/backup` | `http::backup` |
-//! | `/v1/restore` | `http::restore` |
-//! | `/v1/sessions`, `/v1/sessions/{id}` | `http::sessions` |
-//! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `routes::status` |
-//! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `http::members` |
-//! | `/v1/compact`, `/v1/alarms` | `http::maintenance` |
-//! | `/v1/ranges`, `/v1/ranges/plan` | `http::ranges` |
-//! | `/v1/tokens`, `/v1/access` | `http::users` |
-//! | `/poll` | `console::poll` |
-//! | `/v1/observe` | `console::observe` |
-//! | `/v1/cluster/console` | `console::probe` |
-//! | `/v1/past` | `console::history` |
-//! | `/v1/figures` | `console::stats` |
-//! | `/v1/chaos` | `console::chaos` |
-//! | `/v1/peer` | here, then `raftwerk_peers::accept` |
-//! | `/v1/openapi.json` | `http::openapi` |
-//! | gRPC, `/v3/` | `etcd` |
-//! | anything outside `/v1/` | the embedded web UI |
+//! `raftwerk_wire::routes` lists the HTTP routes with their policies, which `routes::middleware`
+//! applies. `dispatch` below names their handlers. `etcd::methods` has both for etcd's methods.
 //!
 //! Every error is `application/problem+json`, and every wait and body is bounded. Cross-origin requests
-//! are rejected (`raftwerk_net::guard`). New routes under `/v1/` require root by default (`http::checks`).
-//! Parameters, headers and bodies that `http::openapi` does not list are rejected (`http::validation`).
+//! are rejected (`raftwerk_net::guard`). Parameters, headers and bodies that `http::openapi` does not
+//! list are rejected (`http::validation`).
 
 pub mod auth;
 pub mod console;
@@ -74,9 +51,9 @@ use crate::limits::PEER_READ_BYTES;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{FromRef, State};
+use axum::handler::Handler;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
-use axum::response::IntoResponse;
-use axum::routing::{MethodRouter, any, delete, get, post};
+use axum::response::{IntoResponse, Response};
 use console::Console;
 use console::stats::Sampler;
 use console::{browse, chaos, history, observe, poll, probe, stats};
@@ -110,6 +87,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::Route;
 use std::sync::Arc;
 
 /// The components that serve a node's clients. A handler extracts the ones it needs as its `State`.
@@ -124,7 +102,7 @@ pub struct Api {
     profile: etcd::Profile,
 }
 
-/// The router's state. The macro below lets a handler extract each component from it.
+/// The handlers' state. The macro below lets a handler extract each component from it.
 #[derive(Clone)]
 struct RouterState(Arc<Api>);
 
@@ -149,81 +127,73 @@ parts! {
     Sampler = sampler;
 }
 
-/// The documented routes. Tests require a new one in `openapi` and in `native/tests/cluster/users/routes.rs`.
-fn table() -> Vec<(&'static str, MethodRouter<RouterState>)> {
-    let key = get(kv::get).put(kv::put).delete(kv::delete);
-    let lease = get(leases::show).post(leases::renew).delete(leases::revoke);
-    let members = get(members::list).post(members::change);
-    vec![
-        ("/v1/kv", get(kv::list)),
-        ("/v1/kv/{*key}", key),
-        ("/v1/kv/", any(kv::no_key)),
-        ("/v1/browse", get(browse::browse)),
-        ("/v1/versions", get(browse::versions)),
-        ("/v1/txn", post(txn::txn)),
-        ("/v1/leases", get(leases::list).post(leases::grant)),
-        ("/v1/leases/{id}", lease),
-        ("/v1/watch", get(watch::watch)),
-        ("/v1/backup", get(backup::backup)),
-        ("/v1/restore", post(restore::restore)),
-        ("/v1/compact", post(maintenance::compact)),
-        (
-            "/v1/alarms",
-            get(maintenance::alarms).delete(maintenance::alarms),
-        ),
-        ("/v1/sessions", post(sessions::open)),
-        ("/v1/sessions/{id}", delete(sessions::close)),
-        ("/v1/tokens", post(users::token)),
-        ("/v1/access", get(users::list).post(users::change)),
-        ("/v1/cluster", get(status::cluster)),
-        ("/v1/cluster/members", members),
-        ("/v1/cluster/members/{id}", delete(members::remove)),
-        ("/v1/cluster/transfer", post(members::transfer)),
-        ("/v1/ranges", get(ranges::list).post(ranges::change)),
-        ("/v1/ranges/plan", post(ranges::preview)),
-        ("/v1/observe", get(observe::observe)),
-        ("/v1/past", get(history::history_handler)),
-        ("/v1/figures", get(stats::cluster_stats_handler)),
-        ("/v1/chaos", post(chaos::chaos)),
-        ("/v1/peer", get(peer)),
-        ("/v1/openapi.json", get(routes::openapi)),
-        ("/metrics", get(status::metrics)),
-        ("/healthz", get(status::healthz)),
-        ("/readyz", get(status::readyz)),
-    ]
-}
-
-/// The paths of the documented routes, for the test that compares them with `openapi`.
-#[doc(hidden)]
-#[must_use]
-pub fn paths() -> Vec<&'static str> {
-    table().into_iter().map(|(path, _)| path).collect()
-}
-
-/// The routes between nodes, the console's probe and the routes of etcd, which `openapi` does not describe.
-fn undocumented() -> Vec<(&'static str, MethodRouter<RouterState>)> {
-    vec![
-        ("/v1/cluster/ids", post(members::reserve)),
-        (stats::PEER_STATS_PATH, get(stats::node_stats_handler)),
-        (probe::PATH, get(probe::probe)),
-        ("/v3/{*method}", any(etcd::gateway::serve)),
-        ("/v3beta/{*method}", any(etcd::gateway::serve)),
-        ("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve)),
-        ("/ranges/{range}/version", get(etcd::probes::version)),
-        ("/version", get(etcd::probes::version)),
-        ("/health", get(etcd::probes::health)),
-        ("/livez", get(status::healthz)),
-        ("/livez/serializable_read", get(status::healthz)),
-        ("/readyz/{check}", get(etcd::probes::checks::ready)),
-    ]
-}
-
-/// The paths of all routes except static pages, for the test of their permissions.
-#[doc(hidden)]
-#[must_use]
-pub fn all_paths() -> Vec<&'static str> {
-    let all = table().into_iter().chain(undocumented());
-    all.map(|(path, _)| path).collect()
+/// Runs a route's handler.
+fn dispatch(
+    route: Route,
+    request: Request<Body>,
+    state: RouterState,
+) -> BoxFuture<'static, Response> {
+    use Route::*;
+    match route {
+        _ if !route.allows(request.method().as_str()) => {
+            let methods = Vec::from_iter(route.with_same_path().map(Route::method));
+            let allow = [(header::ALLOW, methods.join(",").replace("GET", "GET,HEAD"))];
+            Box::pin(async { (allow, wrong_method(request).await).into_response() })
+        }
+        GetKey => Handler::call(kv::get, request, state),
+        PutKey => Handler::call(kv::put, request, state),
+        DeleteKey => Handler::call(kv::delete, request, state),
+        Txn => Handler::call(txn::txn, request, state),
+        ListKeys => Handler::call(kv::list, request, state),
+        EmptyKey => Handler::call(kv::no_key, request, state),
+        Browse => Handler::call(browse::browse, request, state),
+        Versions => Handler::call(browse::versions, request, state),
+        Watch => Handler::call(watch::watch, request, state),
+        ListLeases => Handler::call(leases::list, request, state),
+        GrantLease => Handler::call(leases::grant, request, state),
+        GetLease => Handler::call(leases::show, request, state),
+        RenewLease => Handler::call(leases::renew, request, state),
+        RevokeLease => Handler::call(leases::revoke, request, state),
+        OpenSession => Handler::call(sessions::open, request, state),
+        CloseSession => Handler::call(sessions::close, request, state),
+        CreateToken => Handler::call(users::token, request, state),
+        GetAccess => Handler::call(users::list, request, state),
+        ChangeAccess => Handler::call(users::change, request, state),
+        Backup => Handler::call(backup::backup, request, state),
+        Restore => Handler::call(restore::restore, request, state),
+        Compact => Handler::call(maintenance::compact, request, state),
+        ListAlarms | DisarmAlarms => Handler::call(maintenance::alarms, request, state),
+        Status => Handler::call(status::cluster, request, state),
+        ListMembers => Handler::call(members::list, request, state),
+        ChangeMembers => Handler::call(members::change, request, state),
+        RemoveMember => Handler::call(members::remove, request, state),
+        Transfer => Handler::call(members::transfer, request, state),
+        ListRanges => Handler::call(ranges::list, request, state),
+        ChangeRanges => Handler::call(ranges::change, request, state),
+        PlanRanges => Handler::call(ranges::preview, request, state),
+        Peer => Handler::call(peer, request, state),
+        ReserveId => Handler::call(members::reserve, request, state),
+        NodeStatistics => Handler::call(stats::node_stats_handler, request, state),
+        ConsoleProbe => Handler::call(probe::probe, request, state),
+        Observe => Handler::call(observe::observe, request, state),
+        Recording => Handler::call(history::history_handler, request, state),
+        Statistics => Handler::call(stats::cluster_stats_handler, request, state),
+        Chaos => Handler::call(chaos::chaos, request, state),
+        Metrics => Handler::call(status::metrics, request, state),
+        Liveness => Handler::call(status::healthz, request, state),
+        Readiness => Handler::call(status::readyz, request, state),
+        ReadinessCheck => Handler::call(etcd::probes::checks::ready, request, state),
+        EtcdHealth => Handler::call(etcd::probes::health, request, state),
+        Version | RangeVersion => Handler::call(etcd::probes::version, request, state),
+        Gateway | GatewayTxn | GatewayStatus | GatewayLease | GatewayRenewal => {
+            Handler::call(etcd::gateway::serve, request, state)
+        }
+        OpenApi => Handler::call(routes::openapi, request, state),
+        Poll => Handler::call(poll::serve, request, state),
+        Page | File => Handler::call(page, request, state),
+        // The listener itself serves a request that opens a forwarding connection.
+        Unknown | Forwarding => Handler::call(no_route, request, state),
+    }
 }
 
 impl Api {
@@ -298,19 +268,13 @@ impl Api {
         self.etcd.finish_lock_cleanups().await;
     }
 
+    /// The listener has already found each request's route, so the router matches no paths.
     fn routes(server: Arc<Api>) -> Router {
-        let mut routes = poll::routes();
-        for (path, route) in table().into_iter().chain(undocumented()) {
-            routes = routes.route(path, route);
-        }
-        routes
-            .fallback(fallback_route)
-            .method_not_allowed_fallback(wrong_method)
-            .layer(axum::middleware::from_fn_with_state(
-                Arc::clone(&server.http_state),
-                middleware::handle,
-            ))
-            .with_state(RouterState(server))
+        Router::new().fallback(move |request| async move {
+            let state = RouterState(Arc::clone(&server));
+            let handler = |route, request| dispatch(route, request, state);
+            middleware::handle(&server.http_state, request, handler).await
+        })
     }
 }
 
@@ -372,25 +336,20 @@ async fn peer(
     Ok(response)
 }
 
-/// Serves the web UI for paths without a route, or returns 404.
-async fn fallback_route(
-    State(http_state): State<Arc<HttpState>>,
-    request: Request<Body>,
-) -> HttpResult {
-    let path = request.uri().path();
+/// Serves a file of the web UI.
+async fn page(State(http_state): State<Arc<HttpState>>, request: Request<Body>) -> HttpResult {
     let page = match http_state.page {
-        Some(page) if !path.starts_with("/v1/") => {
+        Some(page) => {
             // A debug build reads the file from disk, which must not delay heartbeats.
-            let path = path.to_string();
+            let path = request.uri().path().to_string();
             let headers = request.headers().clone();
             let found = raftwerk_net::background::run(move || page(&path, &headers));
             found.await.ok().flatten()
         }
-        _ => None,
+        None => None,
     };
     let Some(page) = page else {
-        let detail = format!("no route for {path}; API routes start with /v1/");
-        return Err(ApiError::new(ErrorKind::NoSuchPath, detail));
+        return Err(no_route(request).await);
     };
     if matches!(*request.method(), Method::GET | Method::HEAD) {
         return Ok(page);
@@ -399,6 +358,14 @@ async fn fallback_route(
     let reads = HeaderValue::from_static("GET,HEAD");
     rejected.headers_mut().insert(header::ALLOW, reads);
     Ok(rejected)
+}
+
+async fn no_route(request: Request<Body>) -> ApiError {
+    let detail = format!(
+        "no route for {}; API routes start with /v1/",
+        request.uri().path()
+    );
+    ApiError::new(ErrorKind::NoSuchPath, detail)
 }
 
 /// 405, as a problem document.

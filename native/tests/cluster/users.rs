@@ -12,6 +12,7 @@ use crate::common::{Cluster, TIMEOUT, problem, wait_for};
 use axum::http::{HeaderMap, header::AUTHORIZATION};
 use futures_util::StreamExt;
 use raftwerk_net::client::Response;
+use raftwerk_wire::routes::{Ports, Route};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use tokio::time::timeout;
@@ -93,14 +94,30 @@ async fn every_route_requires_permission_at_every_node() {
     let (cluster, [leader, follower, _]) = three_nodes().await;
     enable_auth(&cluster, follower).await;
     // Only these API routes work without credentials.
-    let open = ["/v1/cluster", "/v1/openapi.json", "/v1/peer", "/v1/tokens"];
-    for path in raftwerk_api::paths() {
-        let status = send_as(&cluster, follower, ANONYMOUS, &format!("GET {path}"))
-            .await
-            .status;
+    let open = [
+        "/v1/cluster",
+        "/v1/openapi.json",
+        "/v1/cluster/console",
+        "/v1/tokens",
+    ];
+    // These nodes have no TLS, so they take any client for a node.
+    let is_checked = |route: &&Route| route.policy().ports != Ports::Nodes;
+    for path in Route::ALL
+        .iter()
+        .filter(is_checked)
+        .map(|route| route.path())
+    {
+        let status = send_as(
+            &cluster,
+            follower,
+            ANONYMOUS,
+            &format!("GET {}", path.replace(['{', '*', '}'], "")),
+        )
+        .await
+        .status;
         assert_eq!(
             status == 401,
-            path.starts_with("/v1/") && !open.contains(&path),
+            (path == "/" || path.starts_with("/v1/")) && !open.contains(&path),
             "{path}"
         );
     }

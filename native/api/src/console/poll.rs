@@ -2,26 +2,12 @@
 //! app uses only the public API.
 
 use crate::http::query::QueryParams;
-use axum::Router;
-use axum::extract::RawQuery;
-use axum::http::header;
+use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use qrcodegen::{QrCode, QrCodeEcc};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::time_slice;
 use raftwerk_wire::problem::ErrorKind;
-
-/// The API routes that the app uses.
-pub const API: [&str; 7] = [
-    "/v1/access",
-    "/v1/cluster",
-    "/v1/kv",
-    "/v1/sessions",
-    "/v1/tokens",
-    "/v1/txn",
-    "/v1/watch",
-];
 
 /// Each file's path, content type and contents.
 #[rustfmt::skip]
@@ -41,13 +27,21 @@ const POLICY: &str = "default-src 'self'; img-src * data:; connect-src *; base-u
 /// The maximum QR code text, in bytes.
 const LINK_BYTES: usize = 400;
 
-/// The routes, for a node and for `raftwerk play`.
-pub fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    let mut routes = Router::new().route("/poll/code.svg", get(code));
-    for (path, kind, text) in FILES {
-        routes = routes.route(path, get(move || async move { file(kind, text) }));
+/// `GET /poll` and the files below it, for a node and for `raftwerk play`.
+///
+/// # Errors
+/// There is no such file, or the text of a QR code is invalid.
+pub async fn serve(uri: Uri) -> Result<Response, ApiError> {
+    if uri.path() == "/poll/code.svg" {
+        return code(uri.query().unwrap_or_default()).await;
     }
-    routes
+    match FILES.iter().find(|(path, ..)| *path == uri.path()) {
+        Some((_, kind, text)) => Ok(file(kind, *text)),
+        None => Err(ApiError::new(
+            ErrorKind::NoSuchPath,
+            format!("no route for {}", uri.path()),
+        )),
+    }
 }
 
 fn file(kind: &str, text: impl IntoResponse) -> Response {
@@ -62,8 +56,8 @@ fn file(kind: &str, text: impl IntoResponse) -> Response {
 }
 
 /// `GET /poll/code.svg?text=`.
-async fn code(RawQuery(query): RawQuery) -> Result<Response, ApiError> {
-    let query = QueryParams::parse(query.as_deref().unwrap_or_default(), &["text"])?;
+async fn code(query: &str) -> Result<Response, ApiError> {
+    let query = QueryParams::parse(query, &["text"])?;
     let text = query.bytes("text").filter(|text| text.len() <= LINK_BYTES);
     // A long text takes milliseconds to encode, and many requests may arrive at once.
     time_slice::wait().await;

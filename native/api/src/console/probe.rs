@@ -20,9 +20,6 @@ use raftwerk_wire::routes::Route;
 use serde::Serialize;
 use std::sync::Arc;
 
-/// The route's path.
-pub const PATH: &str = "/v1/cluster/console";
-
 #[derive(Serialize)]
 struct NodeInfo {
     cluster: String,

@@ -37,12 +37,10 @@ use raftwerk_wire::metrics::{
     ClusterMetrics, HISTORY_SECONDS, MAX_LISTED, NodeMetrics, RangeMetrics,
 };
 use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::routes::Route;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
-
-/// The route on which nodes exchange their statistics.
-pub const PEER_STATS_PATH: &str = "/v1/cluster/figures";
 
 /// A range's request rate is averaged over this many seconds.
 const RATE_SECONDS: usize = 3;
@@ -72,7 +70,7 @@ pub async fn cluster_stats_handler(
     let others = Vec::from_iter(members.filter(|id| *id != sampler.node.id));
     let main = &sampler.groups.main;
     let caller = viewer.clone().unwrap_or_default();
-    let target = format!("{PEER_STATS_PATH}?seconds={fetched_seconds}");
+    let target = format!("{}?seconds={fetched_seconds}", Route::NodeStatistics.path());
     let credentials = credentials(main, &caller, &call.headers);
     let collected = collect(
         main,

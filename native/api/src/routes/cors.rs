@@ -1,14 +1,14 @@
 //! CORS for the pages in `--console-urls`, and between nodes, so that the console and the poll app
 //! keep working after the node that served them fails.
 
-use crate::console::poll;
 use crate::http::openapi::headers;
 use crate::options::origin::Origin;
 use crate::service::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
 use raftwerk_net::tls::Remote;
-use raftwerk_wire::client::{HEADER_CLUSTER, console};
+use raftwerk_wire::client::HEADER_CLUSTER;
+use raftwerk_wire::routes::{Pages, Route};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
@@ -32,6 +32,7 @@ fn list(names: BTreeSet<String>) -> HeaderValue {
 pub(crate) fn take_member_origin(
     node: &LocalNode,
     console_urls: &[Origin],
+    route: Route,
     request: &mut Request<Body>,
 ) -> Option<HeaderValue> {
     let origin = Origin::parse(request.headers().get(header::ORIGIN)?.to_str().ok()?)?;
@@ -44,7 +45,7 @@ pub(crate) fn take_member_origin(
     let may_be_console =
         request.method() == Method::OPTIONS || cluster.is_some_and(|id| *id == *node.cluster);
     let is_allowed = is_member || may_be_console && node.peers.former_urls().iter().any(is_origin);
-    if !is_allowed || !is_used_by_pages(request.uri().path()) {
+    if !is_allowed || route.policy().pages == Pages::No {
         return None;
     }
     accept_origin(request, is_member)
@@ -63,10 +64,6 @@ fn accept_origin(request: &mut Request<Body>, is_member: bool) -> Option<HeaderV
         headers.remove(header::AUTHORIZATION);
     }
     headers.remove(header::ORIGIN)
-}
-
-pub(super) fn is_used_by_pages(path: &str) -> bool {
-    poll::API.contains(&path) || path.strip_prefix('/').is_some_and(console::is_route)
 }
 
 /// Lets a page that was loaded from `origin` read the response.
@@ -136,14 +133,6 @@ mod tests {
             "null * a:1 ftp://a http://* http://:1 http://a:99999 http://a@a http://a/b".split(' ')
         {
             assert_eq!(Origin::parse(url), None, "{url}");
-        }
-    }
-
-    #[test]
-    fn pages_can_use_only_their_own_routes() {
-        assert!(is_used_by_pages("/v1/kv/a/b") && is_used_by_pages("/v3/kv/txn"));
-        for path in ["/v1/peer", "/v1/cluster/ids", "/v1/restore", "/v3/kv/put"] {
-            assert!(!is_used_by_pages(path), "{path}");
         }
     }
 

@@ -14,9 +14,8 @@ use crate::service::group::GroupHandle;
 use crate::service::local_node::LocalNode;
 use crate::service::users::Users;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
-use axum::middleware::Next;
+use futures_util::future::BoxFuture;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_net::budget::{response, share};
 use raftwerk_net::guard::{Guard, record_if_blocked, record_rejection};
@@ -51,9 +50,9 @@ pub(crate) struct HttpState {
 
 /// The middleware that wraps every route.
 pub async fn handle(
-    State(state): State<Arc<HttpState>>,
+    state: &HttpState,
     mut request: Request<Body>,
-    next: Next,
+    handler: impl FnOnce(Route, Request<Body>) -> BoxFuture<'static, Response<Body>>,
 ) -> Response<Body> {
     let route = route::of(request.extensions());
     // Only client requests are timed for the console's charts.
@@ -61,7 +60,8 @@ pub async fn handle(
     let is_timed = !is_preflight && stats::is_client_request(&state.node, route, &request);
     let started = is_timed.then(Instant::now);
     observe::restore_headers(route, &mut request);
-    let cors_origin = cors::take_member_origin(&state.node, &state.console_urls, &mut request);
+    let cors_origin =
+        cors::take_member_origin(&state.node, &state.console_urls, route, &mut request);
     let error_style = ErrorStyle::of(&request);
     let host_check = check_host(&state.guard, &mut request);
     let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
@@ -70,7 +70,7 @@ pub async fn handle(
         // A CORS preflight needs only the headers that are added below.
         Ok(()) if cors_origin.is_some() && is_preflight => Ok(Response::default()),
         Ok(()) if Visit::of(&request) == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
-        Ok(()) => admit(&state, route, request, next).await,
+        Ok(()) => admit(state, route, request, handler).await,
     };
     let mut response = result.unwrap_or_else(|error| error_style.render(error));
     // The user wants to sign in with another password, which a browser sends only after a 401.
@@ -235,7 +235,7 @@ async fn admit(
     state: &HttpState,
     route: Route,
     mut request: Request<Body>,
-    next: Next,
+    handler: impl FnOnce(Route, Request<Body>) -> BoxFuture<'static, Response<Body>>,
 ) -> HttpResult {
     // Authenticate before taking a permit, because password hashing may queue for a long time.
     if state.needs_authentication(route, &request) {
@@ -263,10 +263,10 @@ async fn admit(
     let result = match target_url {
         // Responses outside `/v1/` are not charged to the memory budget here. The web UI's files
         // are static, and the etcd gateway charges each message itself.
-        None if !route.is_native() => Ok(next.run(request).await),
+        None if !route.is_native() => Ok(handler(route, request).await),
         None => {
             let is_safe = request.method().is_safe();
-            let (response, reservation) = response::scope(pin!(next.run(request))).await;
+            let (response, reservation) = response::scope(pin!(handler(route, request))).await;
             response::charge(response, reservation, is_safe).await
         }
         // `?node=` selects another node.
@@ -308,7 +308,6 @@ impl HttpState {
 mod tests {
     use super::*;
     use futures_util::FutureExt;
-    use futures_util::future::BoxFuture;
     use tokio::task::unconstrained;
 
     #[test]

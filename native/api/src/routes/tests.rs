@@ -2,7 +2,6 @@
 //!
 //! A change to `recorded.txt` is a change to who may do what. Run with `RAFTWERK_REWRITE=1` to accept it.
 
-use super::cors;
 use crate::auth::audit::AuditLog;
 use crate::auth::login::Credentials;
 use crate::http::reverse_proxy::ProxyRequest;
@@ -28,7 +27,6 @@ async fn describe(line: &str) -> String {
     };
     let request = with_header("accept", "text/event-stream");
     let (head, _) = with_header("accept", "*/*").into_parts();
-    let path = head.uri.path();
     let route = route::of(&head.extensions);
     let policy = route.policy();
     let node = Remote {
@@ -76,7 +74,7 @@ async fn describe(line: &str) -> String {
         ("any-range", takes_range("shop").await),
         ("only-main", takes_range("main").await && !takes_range("shop").await),
         ("cluster-id", policy.cluster == ClusterId::Return),
-        ("cors", cors::is_used_by_pages(path)),
+        ("cors", policy.pages != Pages::No),
     ];
     let words = words.iter().filter(|(_, applies)| *applies);
     Vec::from_iter(words.map(|(word, _)| *word)).join(" ")
@@ -90,6 +88,13 @@ async fn requests_are_treated_as_recorded() {
             Some((request, _)) => actual += &format!("{request}: {}\n", describe(request).await),
             None => actual += &format!("{line}\n"),
         }
+    }
+    let requests = RECORDED
+        .lines()
+        .filter_map(|line| line.split_once(':')?.0.split_once(' '));
+    let routes = Vec::from_iter(requests.map(|(method, path)| Route::of(method, path)));
+    for route in Route::ALL {
+        assert!(routes.contains(route), "add a line for {route:?}");
     }
     if std::env::var_os("RAFTWERK_REWRITE").is_some() {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/routes/recorded.txt");

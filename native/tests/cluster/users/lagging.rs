@@ -9,6 +9,7 @@ use prost::Message;
 use raftwerk_net::client::channel::CallError;
 use raftwerk_net::grpc::Code;
 use raftwerk_server::options::NodeOptions;
+use raftwerk_wire::routes::Route;
 use serde_json::json;
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -315,28 +316,24 @@ async fn assert_rejected(
 }
 
 /// Fails if the server has a route or an etcd method that this test's tables omit.
-async fn assert_all_are_listed(cluster: &Cluster) {
-    let listed = BTreeSet::from_iter(ROUTES.iter().map(|(route, ..)| route.to_string()));
-    let mut served = BTreeSet::new();
-    for path in raftwerk_api::all_paths() {
-        let target = path
-            .replace("{*method}", "kv/range")
-            .replace(['{', '*', '}'], "");
-        // No route implements PATCH, so the response lists the route's methods in `Allow`. A route
-        // without that header accepts any method.
-        let response = send_as(cluster, 1, ANONYMOUS, &format!("PATCH {target}")).await;
-        let allowed = response
-            .headers
-            .get("allow")
-            .map_or("ANY", |value| value.to_str().unwrap());
-        let allowed = allowed.split(',').filter(|method| *method != "HEAD");
-        served.extend(allowed.map(|method| format!("{method} {path}")));
+fn assert_all_are_listed() {
+    use Route::{
+        File, Forwarding, GatewayLease, GatewayRenewal, GatewayStatus, GatewayTxn, Page, Poll,
+        Unknown,
+    };
+    // These hold no data, or share the gateway's handler.
+    #[rustfmt::skip]
+    let exempt = [Page, Poll, File, Unknown, Forwarding, GatewayLease, GatewayRenewal, GatewayStatus, GatewayTxn];
+    let requests = ROUTES
+        .iter()
+        .filter_map(|(route, ..)| route.split_once(' '));
+    let listed = Vec::from_iter(requests.map(|(method, path)| Route::of(method, path)));
+    for route in Route::ALL {
+        assert!(
+            listed.contains(route) || exempt.contains(route),
+            "add {route:?} to ROUTES"
+        );
     }
-    assert_eq!(
-        Vec::from_iter(served.symmetric_difference(&listed)),
-        Vec::<&str>::new(),
-        "update ROUTES"
-    );
     let listed = BTreeSet::from_iter(methods("k", 1).iter().map(|(method, ..)| path_of(method)));
     let missing = raftwerk_api::etcd::method_paths().filter(|path| !listed.contains(path));
     assert_eq!(
@@ -353,7 +350,7 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
     use Needs::{LeaseKeys, Permission, PermissionByLocalState, PermissionOnceAuthApplied, User};
     let cluster = &sharded().await;
     let main = &GROUPS[0];
-    assert_all_are_listed(cluster).await;
+    assert_all_are_listed();
 
     main.cut_off_lagging_node(cluster).await;
     change_access(cluster, json!({"do": "enable"})).await;

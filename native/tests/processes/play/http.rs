@@ -3,6 +3,7 @@
 use super::supervisor::Supervisor;
 use futures_util::{SinkExt, StreamExt};
 use hyper::http::Method;
+use raftwerk_wire::routes::{Play, Route};
 use std::time::Duration;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
@@ -12,15 +13,17 @@ async fn every_client_route_is_proxied() {
     let temp_dir = tempfile::tempdir().unwrap();
     let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "1", "1"]);
-    // These are not proxied: peers connect to nodes directly, and metrics are per node.
-    let is_node_only = |path: &&str| ["/v1/peer", "/metrics"].contains(path);
-    for path in raftwerk_api::paths() {
+    for route in Route::ALL
+        .iter()
+        .filter(|route| route.is_native() || route.policy().play == Play::Forward)
+    {
+        let path = route.path();
         let target = path.replace("{*key}", "1").replace("{id}", "1");
         let response = play.client().get(&target).await;
         let body_text = String::from_utf8_lossy(&response.body);
         assert_eq!(
             body_text.contains("no_such_path"),
-            is_node_only(&path),
+            route.policy().play == Play::No,
             "{path}: {body_text}"
         );
     }
