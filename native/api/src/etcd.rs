@@ -33,6 +33,7 @@ pub mod proto {
     include!("../proto/generated/proto.rs");
 }
 
+pub(super) use methods::Method;
 pub(super) use profile::{Profile, maintain_member_list};
 
 use super::service::{
@@ -44,17 +45,17 @@ use crate::limits::{LEADERLESS_TIMEOUT, LOCK_CALLS};
 use crate::options::{ApiOptions, NodeInfo};
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::{GroupRouter, Scope};
-use crate::service::users::Users;
+use crate::service::users::{RequiredAccess, Users};
 use errors::EtcdError;
+use futures_util::{StreamExt, stream};
 use proto::etcdserverpb as pb;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
     Command, CommandResult, Compacted, Detail, Keys, Range, RangeResult, Store, Transaction, Watch,
     keys_of,
 };
-use raftwerk_net::grpc::{CallHeaders, Messages, Responses, Status};
+use raftwerk_net::grpc::{CallHeaders, Code, Messages, Responses, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
-use raftwerk_net::listener::Endless;
 use raftwerk_net::pace::Memory;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
@@ -148,7 +149,11 @@ pub(super) fn call(
     remote: &Arc<Remote>,
     requests: Messages,
 ) -> Responses {
-    let call = EtcdCall::new(etcd, head, Some(Arc::clone(remote)));
+    let Some(method) = Method::find(&head.path) else {
+        let message = format!("unknown method {}", head.path.escape_ascii());
+        return stream::iter([Err(Code::Unimplemented.with_message(message))]).boxed();
+    };
+    let call = EtcdCall::new(etcd, method, head, Some(Arc::clone(remote)));
     methods::run(call.select_range(remote.port), requests)
 }
 
@@ -158,6 +163,7 @@ struct EtcdCall {
     etcd: Arc<Etcd>,
     /// The group that the call sees as the whole store.
     group: Arc<GroupHandle>,
+    method: &'static Method,
     head: CallHeaders,
     /// The connection, whose client certificate may name a user.
     remote: Option<Arc<Remote>>,
@@ -171,10 +177,16 @@ struct EtcdCall {
 }
 
 impl EtcdCall {
-    fn new(etcd: Arc<Etcd>, head: CallHeaders, remote: Option<Arc<Remote>>) -> EtcdCall {
+    fn new(
+        etcd: Arc<Etcd>,
+        method: &'static Method,
+        head: CallHeaders,
+        remote: Option<Arc<Remote>>,
+    ) -> EtcdCall {
         EtcdCall {
             group: Arc::clone(&etcd.groups.main),
             etcd,
+            method,
             head,
             remote,
             is_from_gateway: false,
@@ -192,7 +204,7 @@ impl EtcdCall {
     /// Whether the call counts toward the fixed limits on calls. Streams that never end would use
     /// them up, so memory limits those instead, while there is plenty.
     fn needs_permit(&self) -> bool {
-        Endless::of_call(&self.head.path).is_none() || !Memory::current().is_plentiful()
+        self.method.endless().is_none() || !Memory::current().is_plentiful()
     }
 
     /// The header of a response.
@@ -272,7 +284,7 @@ impl EtcdCall {
         Ok(self
             .submit(&CopyStore {
                 linearizable,
-                is_public: self.is_public(),
+                is_public: self.method.access == RequiredAccess::Public,
             })
             .await?)
     }

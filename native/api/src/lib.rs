@@ -87,7 +87,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::routes::Route;
+use raftwerk_wire::routes::{Ports, Route};
 use std::sync::Arc;
 
 /// The components that serve a node's clients. A handler extracts the ones it needs as its `State`.
@@ -286,6 +286,12 @@ impl listener::Protocols for Api {
         requests: Messages,
     ) -> Responses {
         etcd::call(Arc::clone(&self.etcd), head, remote, requests)
+    }
+
+    fn call_policy(&self, path: &[u8]) -> (Ports, Option<listener::Endless>) {
+        etcd::Method::find(path).map_or((Ports::Client, None), |method| {
+            (method.ports, method.endless())
+        })
     }
 
     fn exclusion(&self) -> tokio::sync::watch::Receiver<bool> {

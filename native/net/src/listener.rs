@@ -27,6 +27,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use permits::Permits;
+use raftwerk_wire::routes::Ports;
 use socket2::{Domain, Socket, Type};
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -53,6 +54,9 @@ pub trait Protocols: Send + Sync {
         remote: &Arc<Remote>,
         requests: Messages,
     ) -> Responses;
+
+    /// The ports that serve the gRPC method at this path, and whether its calls may never end.
+    fn call_policy(&self, path: &[u8]) -> (Ports, Option<Endless>);
 
     /// True while the node is excluded from its cluster. It then refuses gRPC connections, because
     /// a balancer keeps choosing any endpoint that completes the HTTP/2 handshake.

@@ -2,7 +2,7 @@
 //!
 //! This works on encoded messages, so that it also covers a call that is proxied to a replica.
 
-use super::methods::first_request;
+use super::methods::{Group, first_request};
 use super::proto::{v3electionpb as election, v3lockpb as lock};
 use super::{EtcdCall, auth, pb, requests};
 use crate::auth::audit::{Action, AuditLog, Entry, Outcome, quoted};
@@ -21,146 +21,130 @@ use std::sync::Arc;
 /// Describes a method's request. Returns `None` if it is invalid or concerns no audited key.
 pub type Describe = fn(&AuditLog, Bytes) -> Option<Vec<Action>>;
 
-/// Builds a [`Describe`] from the request's type, and an expression that is an `Option<Action>`.
-macro_rules! describe {
-    (|$log:tt, $request:tt: $kind:ty| $action:expr) => {
-        |$log, bytes| {
+/// Whether a method's calls are logged, and in which words.
+#[derive(Clone, Copy)]
+pub enum Audit {
+    No,
+    /// If they may write a key below `--audit-prefixes`.
+    ByKey(Describe),
+    Always(Describe),
+}
+
+/// How to describe a call, if it may be logged.
+pub fn select(call: &EtcdCall) -> Option<Describe> {
+    let describe = match call.method.audit {
+        Audit::Always(describe) => describe,
+        Audit::ByKey(describe) if call.group.node.audit.has_prefixes() => describe,
+        Audit::ByKey(_) | Audit::No => return None,
+    };
+    // The client's node logs a call that it proxies to a range's replica.
+    let is_proxied = call.head.forwarded && call.names_range() && call.method.group != Group::Main;
+    let is_from_node = is_proxied && call.remote.as_ref()?.may_use_node_routes;
+    (!is_from_node).then_some(describe)
+}
+
+/// Defines each [`Describe`] by the request's type, and an expression that is its [`Action`].
+macro_rules! descriptions {
+    ($($name:ident = |$log:tt, $request:tt: $kind:ty| $action:expr;)*) => {$(
+        pub const $name: Describe = |$log, bytes| {
             let $request = <$kind>::decode(bytes).ok()?;
-            Some(vec![$action?])
-        }
+            Some(vec![$action])
+        };
+    )*};
+}
+
+descriptions! {
+    PUT = |log, request: pb::PutRequest| log.put(&request.key)?;
+    DELETE = |log, request: pb::DeleteRangeRequest| {
+        log.delete(&requests::keys(&request.key, &request.range_end).ok()?)?
+    };
+    REVOKE = |_, request: pb::LeaseRevokeRequest| Action::revoke_lease(request.id);
+    LOCK = |log, request: lock::LockRequest| enqueue(log, &request.name)?;
+    UNLOCK = |log, request: lock::UnlockRequest| log.delete(&Keys::One(request.key[..].into()))?;
+    CAMPAIGN = |log, request: election::CampaignRequest| enqueue(log, &request.name)?;
+    PROCLAIM = |log, request: election::ProclaimRequest| log.put(&request.leader?.key)?;
+    RESIGN = |log, request: election::ResignRequest| {
+        log.delete(&Keys::One(request.leader?.key[..].into()))?
+    };
+
+    SNAPSHOT = |_, _: pb::SnapshotRequest| Action::backup();
+    COMPACT = |_, request: pb::CompactionRequest| {
+        Action::compact(Some(request.revision.try_into().ok()?))
+    };
+
+    ENABLE = |_, _: pb::AuthEnableRequest| Action::access(&Change::Enable(Secret::default()));
+    DISABLE = |_, _: pb::AuthDisableRequest| Action::access(&Change::Disable);
+    ADD_USER = |_, request: pb::AuthUserAddRequest| {
+        Action::access(&Change::AddUser(request.name, None))
+    };
+    SET_PASSWORD = |_, request: pb::AuthUserChangePasswordRequest| {
+        let omitted = Password::Bcrypt(String::new());
+        Action::access(&Change::SetPassword(request.name, omitted))
+    };
+    DELETE_USER = |_, request: pb::AuthUserDeleteRequest| {
+        Action::access(&Change::DeleteUser(request.name))
+    };
+    GRANT_ROLE = |_, request: pb::AuthUserGrantRoleRequest| {
+        Action::access(&Change::GrantRole(request.user, request.role))
+    };
+    REVOKE_ROLE = |_, request: pb::AuthUserRevokeRoleRequest| {
+        Action::access(&Change::RevokeRole(request.name, request.role))
+    };
+    ADD_ROLE = |_, request: pb::AuthRoleAddRequest| Action::access(&Change::AddRole(request.name));
+    DELETE_ROLE = |_, request: pb::AuthRoleDeleteRequest| {
+        Action::access(&Change::DeleteRole(request.role))
+    };
+    PERMIT = |_, request: pb::AuthRoleGrantPermissionRequest| {
+        let permission = auth::permission(request.perm).ok()?;
+        Action::access(&Change::GrantPermission(request.name, permission))
+    };
+    FORBID = |_, request: pb::AuthRoleRevokePermissionRequest| {
+        let key = request.key.into();
+        Action::access(&Change::RevokePermission(request.role, key, request.range_end.into()))
+    };
+
+    ADD_MEMBER = |_, request: pb::MemberAddRequest| {
+        Action::new(format!("add a member at {}", quoted(request.peer_ur_ls.join(","))))
+    };
+    UPDATE_MEMBER = |_, request: pb::MemberUpdateRequest| {
+        let urls = quoted(request.peer_ur_ls.join(","));
+        Action::new(format!("move member {} to {urls}", request.id))
+    };
+    REMOVE_MEMBER = |_, request: pb::MemberRemoveRequest| {
+        members(MemberChange::Remove { id: NodeId(request.id) })
+    };
+    PROMOTE_MEMBER = |_, request: pb::MemberPromoteRequest| {
+        members(MemberChange::Promote { id: NodeId(request.id) })
     };
 }
 
-/// How to describe a call of the method with this gateway path, if the call may be logged.
-pub fn select(call: &EtcdCall, method: &str) -> Option<Describe> {
-    let log = &call.group.node.audit;
-    if method.starts_with("auth/") || method.starts_with("cluster/") {
-        return administration(method);
-    }
-    // The other methods may be proxied to a range's replica, and the client's node logs them.
-    let is_from_node =
-        call.head.forwarded && call.names_range() && call.remote.as_ref()?.may_use_node_routes;
-    Some(match method {
-        _ if is_from_node => return None,
-        "maintenance/snapshot" => |_, _| Some(vec![Action::backup()]),
-        "kv/compaction" => describe!(|_, request: pb::CompactionRequest| {
-            Some(Action::compact(Some(request.revision.try_into().ok()?)))
-        }),
-        _ if log.has_prefixes() => write(method)?,
-        _ => return None,
+pub const TXN: Describe = |log, bytes| {
+    let request = pb::TxnRequest::decode(bytes).ok()?;
+    Some(log.transaction(&requests::transaction(&request).ok()?))
+};
+
+fn members(change: MemberChange) -> Action {
+    Action::members(&ChangeRequest {
+        change,
+        force: false,
     })
 }
 
-fn administration(method: &str) -> Option<Describe> {
-    fn access(change: &Change) -> Option<Action> {
-        Some(Action::access(change))
-    }
-    fn members(change: MemberChange) -> Option<Action> {
-        let force = false;
-        Some(Action::members(&ChangeRequest { change, force }))
-    }
-    Some(match method {
-        "auth/enable" => |_, _| Some(vec![access(&Change::Enable(Secret::default()))?]),
-        "auth/disable" => |_, _| Some(vec![access(&Change::Disable)?]),
-        "auth/user/add" => describe!(|_, request: pb::AuthUserAddRequest| {
-            access(&Change::AddUser(request.name, None))
-        }),
-        "auth/user/changepw" => describe!(|_, request: pb::AuthUserChangePasswordRequest| {
-            let omitted = Password::Bcrypt(String::new());
-            access(&Change::SetPassword(request.name, omitted))
-        }),
-        "auth/user/delete" => describe!(|_, request: pb::AuthUserDeleteRequest| {
-            access(&Change::DeleteUser(request.name))
-        }),
-        "auth/user/grant" => describe!(|_, request: pb::AuthUserGrantRoleRequest| {
-            access(&Change::GrantRole(request.user, request.role))
-        }),
-        "auth/user/revoke" => describe!(|_, request: pb::AuthUserRevokeRoleRequest| {
-            access(&Change::RevokeRole(request.name, request.role))
-        }),
-        "auth/role/add" => describe!(|_, request: pb::AuthRoleAddRequest| {
-            access(&Change::AddRole(request.name))
-        }),
-        "auth/role/delete" => describe!(|_, request: pb::AuthRoleDeleteRequest| {
-            access(&Change::DeleteRole(request.role))
-        }),
-        "auth/role/grant" => describe!(|_, request: pb::AuthRoleGrantPermissionRequest| {
-            let permission = auth::permission(request.perm).ok()?;
-            access(&Change::GrantPermission(request.name, permission))
-        }),
-        "auth/role/revoke" => describe!(|_, request: pb::AuthRoleRevokePermissionRequest| {
-            let key = request.key.into();
-            let end = request.range_end.into();
-            access(&Change::RevokePermission(request.role, key, end))
-        }),
-        "cluster/member/add" => describe!(|_, request: pb::MemberAddRequest| {
-            let urls = quoted(request.peer_ur_ls.join(","));
-            Some(Action::new(format!("add a member at {urls}")))
-        }),
-        "cluster/member/update" => describe!(|_, request: pb::MemberUpdateRequest| {
-            let urls = quoted(request.peer_ur_ls.join(","));
-            Some(Action::new(format!("move member {} to {urls}", request.id)))
-        }),
-        "cluster/member/remove" => describe!(|_, request: pb::MemberRemoveRequest| {
-            let id = NodeId(request.id);
-            members(MemberChange::Remove { id })
-        }),
-        "cluster/member/promote" => describe!(|_, request: pb::MemberPromoteRequest| {
-            let id = NodeId(request.id);
-            members(MemberChange::Promote { id })
-        }),
-        _ => return None,
-    })
-}
-
-fn write(method: &str) -> Option<Describe> {
-    /// The key is not known yet, because the call may have to grant its own lease.
-    fn enqueue(log: &AuditLog, name: &[u8]) -> Option<Action> {
-        let queue = [name, b"/"].concat();
-        log.covers(&Keys::prefix(&queue))
-            .then(|| Action::write(format!("put a lock key below {}", quoted(&queue))))
-    }
-    Some(match method {
-        "kv/put" => describe!(|log, request: pb::PutRequest| log.put(&request.key)),
-        "kv/deleterange" => describe!(|log, request: pb::DeleteRangeRequest| {
-            log.delete(&requests::keys(&request.key, &request.range_end).ok()?)
-        }),
-        "kv/txn" => |log, bytes| {
-            let request = pb::TxnRequest::decode(bytes).ok()?;
-            Some(log.transaction(&requests::transaction(&request).ok()?))
-        },
-        "lease/revoke" => describe!(|_, request: pb::LeaseRevokeRequest| {
-            Some(Action::revoke_lease(request.id))
-        }),
-        "lock/lock" => describe!(|log, request: lock::LockRequest| enqueue(log, &request.name)),
-        "lock/unlock" => describe!(|log, request: lock::UnlockRequest| {
-            log.delete(&Keys::One(request.key[..].into()))
-        }),
-        "election/campaign" => {
-            describe!(|log, request: election::CampaignRequest| enqueue(log, &request.name))
-        }
-        "election/proclaim" => {
-            describe!(|log, request: election::ProclaimRequest| log.put(&request.leader?.key))
-        }
-        "election/resign" => describe!(|log, request: election::ResignRequest| {
-            log.delete(&Keys::One(request.leader?.key[..].into()))
-        }),
-        _ => return None,
-    })
+/// The key is not known yet, because the call may have to grant its own lease.
+fn enqueue(log: &AuditLog, name: &[u8]) -> Option<Action> {
+    let queue = [name, b"/"].concat();
+    log.covers(&Keys::prefix(&queue))
+        .then(|| Action::write(format!("put a lock key below {}", quoted(&queue))))
 }
 
 /// Runs a call that has a single request, and logs it. `admitted` is the result of its
 /// authentication.
-pub async fn run<F>(
+pub async fn run(
     call: EtcdCall,
     admitted: Result<EtcdCall, Status>,
     describe: Describe,
     requests: Messages,
-    execute: impl FnOnce(EtcdCall, Messages) -> F,
-) -> Result<Responses, Status>
-where
-    F: Future<Output = Result<Responses, Status>> + Send + 'static,
-{
+) -> Result<Responses, Status> {
     let caller = match &admitted {
         Ok(admitted) => admitted.caller.clone(),
         // A rejected call is logged only if its sender is a user.
@@ -181,7 +165,9 @@ where
     let responses = match admitted {
         Ok(call) => {
             let requests = stream::iter([Ok(request)]).boxed();
-            stream::once(execute(call, requests)).try_flatten().boxed()
+            stream::once(call.run_in_range(requests))
+                .try_flatten()
+                .boxed()
         }
         Err(status) => stream::iter([Err(status)]).boxed(),
     };

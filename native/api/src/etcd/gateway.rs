@@ -7,7 +7,7 @@ mod lenient;
 mod websocket;
 
 use super::EtcdCall;
-use super::methods::{self, METHODS};
+use super::methods::{self, Kind, METHODS};
 use crate::encoding::chunks::{self, coalesce};
 use crate::encoding::decoding;
 use crate::encoding::event_cache::{CacheKey, EVENT_CACHE};
@@ -42,18 +42,6 @@ const JSON_HEADERS: [(&str, &str); 2] = [
     ("grpc-metadata-content-type", "application/grpc"),
 ];
 
-/// Parts of the paths of the calls that are cancelled as soon as the client closes its side of the
-/// connection, because they may wait forever or act on a lock. Other calls still respond to a
-/// half-closed connection.
-const ENDED_BY_HANGUP: [&str; 6] = [
-    ".Lock/",
-    "/Campaign",
-    "/Proclaim",
-    "/Resign",
-    "/Observe",
-    ".Watch/",
-];
-
 /// The worst-case size of a JSON response relative to protobuf, reached with many short keys.
 const JSON_GROWTH: usize = 6;
 
@@ -61,28 +49,25 @@ const CANCELED: Status = Code::Canceled.with_static("context canceled");
 
 /// `POST /v3/...` and `/v3beta/...`.
 pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) -> Response<Body> {
-    let full_path = request.uri().path();
-    let (range, rest) = super::range::split(full_path).unwrap_or(("", full_path));
-    let Some((path, method)) = find(rest) else {
+    let path = request.uri().path().as_bytes();
+    let (range, rest) = super::range::split(path).unwrap_or((b"", path));
+    let Some((listed, method)) = str::from_utf8(rest).ok().and_then(find) else {
         return (StatusCode::NOT_FOUND, "Not Found\n").into_response();
     };
-    let mut head = head(path, request.headers());
+    let mut head = head(listed.path, request.headers());
     if !range.is_empty() {
-        head.range = range.to_string().into();
+        head.range = Bytes::copy_from_slice(range);
     }
     let remote = request.extensions().get::<Arc<raftwerk_net::tls::Remote>>();
     // Base64 makes values a third larger, so twice the value limit leaves enough space.
     let max_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.groups.node.request_limits.value_bytes);
     let call = EtcdCall {
         is_from_gateway: true,
-        ..EtcdCall::new(etcd, head, remote.cloned())
+        ..EtcdCall::new(etcd, listed, head, remote.cloned())
     };
     // A request may also select its range by the port at which it arrived.
     let call = call.select_range(remote.map_or(0, |remote| remote.port));
-    let endless = match method.name() {
-        "Watch" | "Observe" => Endless::Watch,
-        _ => Endless::Other,
-    };
+    let endless = listed.endless().unwrap_or(Endless::Other);
     if let Some((mut response, upgrade)) = websocket::accept(&mut request) {
         if method.is_server_streaming() {
             response.extensions_mut().insert(endless);
@@ -105,7 +90,8 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
         }
     }
     let hangup = request.extensions().get::<Hangup>().cloned();
-    let hangup = hangup.filter(|_| ENDED_BY_HANGUP.iter().any(|part| path.contains(part)));
+    // Other calls still respond to a half-closed connection.
+    let hangup = hangup.filter(|_| matches!(listed.kind, Kind::Lock | Kind::Watch));
     // An HTTP/2 body of unknown length may keep delivering requests while responses are sent.
     let is_duplex = method.is_client_streaming()
         && request.version() == Version::HTTP_2
@@ -143,24 +129,23 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     response
 }
 
-/// Looks up a gateway path, and returns the method's gRPC path and descriptor.
-fn find(path: &str) -> Option<(&'static str, MethodDescriptor)> {
+/// Looks up a gateway path, and returns the method and its descriptor.
+fn find(path: &str) -> Option<(&'static methods::Method, MethodDescriptor)> {
     // Remove the version, such as `/v3/` or `/v3beta/`.
     let name = path.splitn(3, '/').nth(2).filter(|name| !name.is_empty())?;
     // etcd also serves lease methods under `kv/lease/`.
     let legacy = name
         .strip_prefix("kv/")
         .filter(|rest| rest.starts_with("lease/"));
-    let path = METHODS
+    let listed = METHODS
         .iter()
-        .find(|method| method.gateway == legacy.unwrap_or(name))?
-        .path;
-    let (service, method) = path[1..].split_once('/')?;
+        .find(|method| method.gateway == legacy.unwrap_or(name))?;
+    let (service, method) = listed.path[1..].split_once('/')?;
     let service = DESCRIPTORS.get_service_by_name(service)?;
     let method = service
         .methods()
         .find(|candidate| candidate.name() == method)?;
-    Some((path, method))
+    Some((listed, method))
 }
 
 /// Builds the gRPC call metadata from HTTP headers.

@@ -1,102 +1,178 @@
 //! The table of etcd methods, and the admission, deadlines and metrics common to all calls.
 
+use super::audit::Audit;
 use super::encode::{Encode, encode};
 use super::errors::{BUSY, NO_LEADER, STOPPED, TOO_LARGE};
 use super::{
-    EtcdCall, audit, auth, cluster, kv, lease, list, lock, maintenance, probes, range_stream, watch,
+    EtcdCall, audit, auth, cluster, kv, lease, list, lock, maintenance, probes, range,
+    range_stream, watch,
 };
 use crate::encoding::decoding;
 use crate::limits::ETCD_LEADERLESS_TIMEOUT;
 use crate::service::group::GroupHandle;
+use crate::service::users::RequiredAccess;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use raftwerk_net::budget::response::Account;
 use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
+use raftwerk_net::listener::Endless;
 use raftwerk_net::rejections::Limit;
+use raftwerk_wire::routes::Ports;
 use std::sync::Arc;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 
-/// A method of the API.
+/// A method of the API, with its policy. As for an HTTP route, no column has a default.
 pub struct Method {
     /// The gRPC path.
     pub path: &'static str,
     /// The gateway path under `/v3/`, or empty if there is none.
     pub gateway: &'static str,
-    run: fn(EtcdCall, Messages) -> Responses,
+    pub(super) access: RequiredAccess,
+    pub users: Freshness,
+    pub ports: Ports,
+    pub group: Group,
+    pub kind: Kind,
+    pub(super) audit: Audit,
+    pub(super) run: fn(EtcdCall, Messages) -> Responses,
+}
+
+/// How current the node's copy of the users must be.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Freshness {
+    /// A read of `main` updates it first.
+    Read,
+    /// Like `Read`, but the stream opens for anyone. etcd clients expect an error for each watch
+    /// that they create, not for the stream.
+    PerWatch,
+    /// The call's own read or write detects an outdated copy.
+    Late,
+    /// Like `Late`, except in a range. There each page of the stream would have to confirm the users
+    /// and authenticate the caller again.
+    LateInMain,
+}
+
+/// Where a call runs if its client has selected a range.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Group {
+    Selected,
+    /// In `main`, because it concerns the whole cluster.
+    Main,
+    /// At the local replica, even if other calls bypass it.
+    Replica,
+    /// Key migrations can copy a lease to several groups, and any of those can serve the call.
+    Lease,
+}
+
+/// How long a call lasts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Plain,
+    /// A key or lease call, whose latency is recorded.
+    Timed,
+    /// It waits for a lock or acts on one, so it ends as soon as its client half-closes.
+    Lock,
+    /// A watch, which also ends then.
+    Watch,
+    /// Any other stream that clients keep open for as long as they run.
+    Endless,
+}
+
+impl Method {
+    /// The method of a gRPC path, which may start with a range.
+    pub fn find(path: &[u8]) -> Option<&'static Method> {
+        let path = range::split(path).map_or(path, |(_, rest)| rest);
+        METHODS.iter().find(|method| path == method.path.as_bytes())
+    }
+
+    pub fn endless(&self) -> Option<Endless> {
+        match self.kind {
+            Kind::Watch => Some(Endless::Watch),
+            Kind::Endless => Some(Endless::Other),
+            Kind::Plain | Kind::Timed | Kind::Lock => None,
+        }
+    }
 }
 
 /// The decoded messages of a client's stream.
 pub type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 
-/// Builds [`METHODS`]. Each line has the gRPC path, the gateway path, and the handler inside the
+/// Builds [`METHODS`]. Each line has the fields of a [`Method`], and ends with the handler inside the
 /// adapter for its kind of call.
 macro_rules! methods {
-    ($($path:literal, $gateway:literal, $form:ident($handler:expr);)*) => {
+    ($($path:literal $gateway:literal $access:ident $users:ident $ports:ident $group:ident $kind:ident
+       $audit:ident$(($describe:ident))?, $form:ident($handler:expr);)*) => {
         /// All methods. Lookup is linear, so frequent ones come first.
         pub const METHODS: &[Method] = &[$(Method {
             path: $path,
             gateway: $gateway,
+            access: RequiredAccess::$access,
+            users: Freshness::$users,
+            ports: Ports::$ports,
+            group: Group::$group,
+            kind: Kind::$kind,
+            audit: Audit::$audit$((audit::$describe))?,
             run: |call, requests| $form(call, requests, $handler),
         }),*];
     };
 }
 
 methods! {
-    "/etcdserverpb.KV/Range", "kv/range", unary(list::range);
-    "/etcdserverpb.KV/Put", "kv/put", unary(kv::put);
-    "/etcdserverpb.KV/Txn", "kv/txn", unary_txn(kv::txn);
-    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(kv::delete);
-    "/etcdserverpb.KV/Compact", "kv/compaction", unary(kv::compact);
-    "/etcdserverpb.KV/RangeStream", "", server_streaming(range_stream::range_stream);
-    "/etcdserverpb.Watch/Watch", "watch", bidi_streaming(watch::watch);
-    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(lease::grant);
-    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(lease::revoke);
-    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", bidi_streaming(lease::keep_alive);
-    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", unary(lease::time_to_live);
-    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", unary(lease::list);
-    "/etcdserverpb.Cluster/MemberList", "cluster/member/list", unary(cluster::list);
-    "/etcdserverpb.Cluster/MemberAdd", "cluster/member/add", unary(cluster::add);
-    "/etcdserverpb.Cluster/MemberRemove", "cluster/member/remove", unary(cluster::remove);
-    "/etcdserverpb.Cluster/MemberUpdate", "cluster/member/update", unary(cluster::update);
-    "/etcdserverpb.Cluster/MemberPromote", "cluster/member/promote", unary(cluster::promote);
-    "/etcdserverpb.Maintenance/Status", "maintenance/status", unary(maintenance::status);
-    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", unary(maintenance::alarm);
-    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", unary(maintenance::defragment);
-    "/etcdserverpb.Maintenance/Hash", "maintenance/hash", unary(maintenance::hash);
-    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", unary(maintenance::hash_kv);
-    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", server_streaming(maintenance::snapshot);
-    "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", unary(maintenance::move_leader);
-    "/etcdserverpb.Auth/Authenticate", "auth/authenticate", unary(auth::authenticate);
-    "/etcdserverpb.Auth/AuthEnable", "auth/enable", unary(auth::enable);
-    "/etcdserverpb.Auth/AuthDisable", "auth/disable", unary(auth::disable);
-    "/etcdserverpb.Auth/AuthStatus", "auth/status", unary(auth::status);
-    "/etcdserverpb.Auth/UserAdd", "auth/user/add", unary(auth::add_user);
-    "/etcdserverpb.Auth/UserGet", "auth/user/get", unary(auth::user);
-    "/etcdserverpb.Auth/UserList", "auth/user/list", unary(auth::users);
-    "/etcdserverpb.Auth/UserDelete", "auth/user/delete", unary(auth::delete_user);
-    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", unary(auth::set_password);
-    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", unary(auth::grant_role);
-    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", unary(auth::revoke_role);
-    "/etcdserverpb.Auth/RoleAdd", "auth/role/add", unary(auth::add_role);
-    "/etcdserverpb.Auth/RoleGet", "auth/role/get", unary(auth::role);
-    "/etcdserverpb.Auth/RoleList", "auth/role/list", unary(auth::roles);
-    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", unary(auth::delete_role);
-    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", unary(auth::permit);
-    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", unary(auth::forbid);
-    "/v3lockpb.Lock/Lock", "lock/lock", long_unary(lock::lock);
-    "/v3lockpb.Lock/Unlock", "lock/unlock", unary(lock::unlock);
-    "/v3electionpb.Election/Campaign", "election/campaign", long_unary(lock::campaign);
-    "/v3electionpb.Election/Proclaim", "election/proclaim", unary(lock::proclaim);
-    "/v3electionpb.Election/Leader", "election/leader", unary(lock::leader);
-    "/v3electionpb.Election/Observe", "election/observe", server_streaming(lock::observe);
-    "/v3electionpb.Election/Resign", "election/resign", unary(lock::resign);
-    "/grpc.health.v1.Health/Check", "", unary(probes::check);
-    "/grpc.health.v1.Health/Watch", "", server_streaming(probes::watch);
+//  path                                      gateway                           access users      ports  group    kind    audit                   handler
+    "/etcdserverpb.KV/Range"                  "kv/range"                        User   Late       Client Selected Timed   No,                     unary(list::range);
+    "/etcdserverpb.KV/Put"                    "kv/put"                          User   Late       Client Selected Timed   ByKey(PUT),             unary(kv::put);
+    "/etcdserverpb.KV/Txn"                    "kv/txn"                          User   Late       Client Selected Timed   ByKey(TXN),             unary_txn(kv::txn);
+    "/etcdserverpb.KV/DeleteRange"            "kv/deleterange"                  User   Late       Client Selected Timed   ByKey(DELETE),          unary(kv::delete);
+    "/etcdserverpb.KV/Compact"                "kv/compaction"                   User   Read       Client Selected Timed   Always(COMPACT),        unary(kv::compact);
+    "/etcdserverpb.KV/RangeStream"            ""                                User   LateInMain Client Selected Plain   No,                     server_streaming(range_stream::range_stream);
+    "/etcdserverpb.Watch/Watch"               "watch"                           User   PerWatch   Client Selected Watch   No,                     bidi_streaming(watch::watch);
+    "/etcdserverpb.Lease/LeaseGrant"          "lease/grant"                     User   Read       Client Selected Timed   No,                     unary(lease::grant);
+    "/etcdserverpb.Lease/LeaseRevoke"         "lease/revoke"                    User   Read       Client Lease    Timed   ByKey(REVOKE),          unary(lease::revoke);
+    "/etcdserverpb.Lease/LeaseKeepAlive"      "lease/keepalive"                 User   Read       Client Lease    Endless No,                     bidi_streaming(lease::keep_alive);
+    "/etcdserverpb.Lease/LeaseTimeToLive"     "lease/timetolive"                User   Read       Client Selected Timed   No,                     unary(lease::time_to_live);
+    "/etcdserverpb.Lease/LeaseLeases"         "lease/leases"                    Root   Read       Client Selected Timed   No,                     unary(lease::list);
+    "/etcdserverpb.Cluster/MemberList"        "cluster/member/list"             Public Read       Client Main     Plain   No,                     unary(cluster::list);
+    "/etcdserverpb.Cluster/MemberAdd"         "cluster/member/add"              Root   Read       Client Main     Plain   Always(ADD_MEMBER),     unary(cluster::add);
+    "/etcdserverpb.Cluster/MemberRemove"      "cluster/member/remove"           Root   Read       Client Main     Plain   Always(REMOVE_MEMBER),  unary(cluster::remove);
+    "/etcdserverpb.Cluster/MemberUpdate"      "cluster/member/update"           Root   Read       Client Main     Plain   Always(UPDATE_MEMBER),  unary(cluster::update);
+    "/etcdserverpb.Cluster/MemberPromote"     "cluster/member/promote"          Root   Read       Client Main     Plain   Always(PROMOTE_MEMBER), unary(cluster::promote);
+    "/etcdserverpb.Maintenance/Status"        "maintenance/status"              Public Read       Client Replica  Plain   No,                     unary(maintenance::status);
+    "/etcdserverpb.Maintenance/Alarm"         "maintenance/alarm"               User   Read       Client Main     Plain   No,                     unary(maintenance::alarm);
+    "/etcdserverpb.Maintenance/Defragment"    "maintenance/defragment"          Root   Read       Client Selected Plain   No,                     unary(maintenance::defragment);
+    "/etcdserverpb.Maintenance/Hash"          "maintenance/hash"                Root   Read       Client Replica  Plain   No,                     unary(maintenance::hash);
+    "/etcdserverpb.Maintenance/HashKV"        "maintenance/hashkv"              Root   Read       Client Replica  Plain   No,                     unary(maintenance::hash_kv);
+    "/etcdserverpb.Maintenance/Snapshot"      "maintenance/snapshot"            Root   Read       Client Selected Plain   Always(SNAPSHOT),       server_streaming(maintenance::snapshot);
+    "/etcdserverpb.Maintenance/MoveLeader"    "maintenance/transfer-leadership" Root   Read       Client Main     Plain   No,                     unary(maintenance::move_leader);
+    "/etcdserverpb.Auth/Authenticate"         "auth/authenticate"               Public Read       Client Main     Plain   No,                     unary(auth::authenticate);
+    "/etcdserverpb.Auth/AuthEnable"           "auth/enable"                     Root   Read       Client Main     Plain   Always(ENABLE),         unary(auth::enable);
+    "/etcdserverpb.Auth/AuthDisable"          "auth/disable"                    Root   Read       Client Main     Plain   Always(DISABLE),        unary(auth::disable);
+    "/etcdserverpb.Auth/AuthStatus"           "auth/status"                     Public Read       Client Main     Plain   No,                     unary(auth::status);
+    "/etcdserverpb.Auth/UserAdd"              "auth/user/add"                   Root   Read       Client Main     Plain   Always(ADD_USER),       unary(auth::add_user);
+    "/etcdserverpb.Auth/UserGet"              "auth/user/get"                   User   Read       Client Main     Plain   No,                     unary(auth::user);
+    "/etcdserverpb.Auth/UserList"             "auth/user/list"                  Root   Read       Client Main     Plain   No,                     unary(auth::users);
+    "/etcdserverpb.Auth/UserDelete"           "auth/user/delete"                Root   Read       Client Main     Plain   Always(DELETE_USER),    unary(auth::delete_user);
+    "/etcdserverpb.Auth/UserChangePassword"   "auth/user/changepw"              Root   Read       Client Main     Plain   Always(SET_PASSWORD),   unary(auth::set_password);
+    "/etcdserverpb.Auth/UserGrantRole"        "auth/user/grant"                 Root   Read       Client Main     Plain   Always(GRANT_ROLE),     unary(auth::grant_role);
+    "/etcdserverpb.Auth/UserRevokeRole"       "auth/user/revoke"                Root   Read       Client Main     Plain   Always(REVOKE_ROLE),    unary(auth::revoke_role);
+    "/etcdserverpb.Auth/RoleAdd"              "auth/role/add"                   Root   Read       Client Main     Plain   Always(ADD_ROLE),       unary(auth::add_role);
+    "/etcdserverpb.Auth/RoleGet"              "auth/role/get"                   User   Read       Client Main     Plain   No,                     unary(auth::role);
+    "/etcdserverpb.Auth/RoleList"             "auth/role/list"                  Root   Read       Client Main     Plain   No,                     unary(auth::roles);
+    "/etcdserverpb.Auth/RoleDelete"           "auth/role/delete"                Root   Read       Client Main     Plain   Always(DELETE_ROLE),    unary(auth::delete_role);
+    "/etcdserverpb.Auth/RoleGrantPermission"  "auth/role/grant"                 Root   Read       Client Main     Plain   Always(PERMIT),         unary(auth::permit);
+    "/etcdserverpb.Auth/RoleRevokePermission" "auth/role/revoke"                Root   Read       Client Main     Plain   Always(FORBID),         unary(auth::forbid);
+    "/v3lockpb.Lock/Lock"                     "lock/lock"                       User   Read       Client Selected Lock    ByKey(LOCK),            long_unary(lock::lock);
+    "/v3lockpb.Lock/Unlock"                   "lock/unlock"                     User   Read       Client Selected Lock    ByKey(UNLOCK),          unary(lock::unlock);
+    "/v3electionpb.Election/Campaign"         "election/campaign"               User   Read       Client Selected Lock    ByKey(CAMPAIGN),        long_unary(lock::campaign);
+    "/v3electionpb.Election/Proclaim"         "election/proclaim"               User   Read       Client Selected Lock    ByKey(PROCLAIM),        unary(lock::proclaim);
+    "/v3electionpb.Election/Leader"           "election/leader"                 User   Read       Client Selected Plain   No,                     unary(lock::leader);
+    "/v3electionpb.Election/Observe"          "election/observe"                User   Read       Client Selected Watch   No,                     server_streaming(lock::observe);
+    "/v3electionpb.Election/Resign"           "election/resign"                 User   Read       Client Selected Lock    ByKey(RESIGN),          unary(lock::resign);
+    "/grpc.health.v1.Health/Check"            ""                                Public Read       Peer   Main     Plain   No,                     unary(probes::check);
+    "/grpc.health.v1.Health/Watch"            ""                                Public Read       Peer   Main     Endless No,                     server_streaming(probes::watch);
 }
 
 /// Status codes that count as server failures.
@@ -155,14 +231,11 @@ pub fn run(call: EtcdCall, requests: Messages) -> Responses {
     stream::once(delayed).flatten().boxed()
 }
 
-/// Finds the method, authenticates the caller, selects the range, and applies the deadline and
+/// Authenticates the caller, selects the range, and applies the deadline and
 /// metrics.
 fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
     let reject = |status| stream::iter([Err(status)]).boxed();
-    let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
-        let path = call.head.path.escape_ascii();
-        return reject(Code::Unimplemented.with_message(format!("unknown method {path}")));
-    };
+    let method = call.method;
     let main = Arc::clone(&call.etcd.groups.main);
     let calls = &main.node.permits.etcd_calls;
     let permit = call
@@ -170,10 +243,8 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         .then(|| Arc::clone(calls).try_acquire_owned())
         .transpose();
     let deadline = call.head.deadline;
-    // Latency is recorded only for key and lease calls, and only at the client's node.
-    let is_timed = method.gateway.starts_with("kv/")
-        || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
-    let started = (is_timed && !call.head.forwarded).then(Instant::now);
+    // Latency is recorded only at the client's node.
+    let started = (method.kind == Kind::Timed && !call.head.forwarded).then(Instant::now);
     // `call.group` is still `main` here. For a call that names a range, `run_in_range` checks for a
     // leader once it has found that range.
     let responses = if permit.is_err() {
@@ -182,13 +253,10 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         reject(NO_LEADER)
-    } else if let Some(describe) = audit::select(&call, method.gateway) {
+    } else if let Some(describe) = audit::select(&call) {
         let audited = async move {
             let admitted = authenticate(call.clone()).await;
-            let execute = move |call: EtcdCall, requests| {
-                call.run_in_range(method.path, method.run, requests)
-            };
-            audit::run(call, admitted, describe, requests, execute).await
+            audit::run(call, admitted, describe, requests).await
         };
         stream::once(audited).try_flatten().boxed()
     } else if (call.group.node.local_settings.may_require_auth() && !auth::recognize(&mut call))
@@ -199,7 +267,7 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         // users.
         let admitted = async move {
             let call = authenticate(call).await?;
-            call.run_in_range(method.path, method.run, requests).await
+            call.run_in_range(requests).await
         };
         stream::once(admitted).try_flatten().boxed()
     } else {

@@ -100,7 +100,8 @@ impl http2::Service for Http2<'_> {
                        of the cluster";
             return stream::iter([Err(Code::Unavailable.with_static(message))]).boxed();
         };
-        if self.context.nodes_only && !NodesOnly::admits_call(&head) {
+        let (ports, endless) = protocols.call_policy(&head.path);
+        if self.context.nodes_only && ports == Ports::Client && !head.forwarded {
             return stream::iter([Err(NodesOnly::rejection().into())]).boxed();
         }
         let Context {
@@ -109,7 +110,7 @@ impl http2::Service for Http2<'_> {
             remote,
             ..
         } = self.context;
-        let Some(kind) = Endless::of_call(&head.path) else {
+        let Some(kind) = endless else {
             return protocols.call(head, remote, requests);
         };
         let Some(permit) = permits.begin_stream(state, kind) else {

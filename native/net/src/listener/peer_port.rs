@@ -4,7 +4,6 @@
 //! among themselves, and mark those requests. The marks keep ordinary clients out, but prove
 //! nothing: only peer TLS prevents impersonation.
 
-use crate::grpc::CallHeaders;
 use crate::problem::ApiError;
 use axum::http::{HeaderMap, HeaderValue, header};
 use raftwerk_wire::client::HEADER_FORWARDED;
@@ -31,10 +30,6 @@ impl NodesOnly {
         policy.ports != Ports::Client
             || headers.contains_key(HEADER_FORWARDED)
             || is_relayed(headers)
-    }
-
-    pub(super) fn admits_call(head: &CallHeaders) -> bool {
-        head.forwarded || head.path.starts_with(b"/grpc.health.v1.Health/")
     }
 }
 

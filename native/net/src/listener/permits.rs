@@ -48,21 +48,6 @@ pub enum Endless {
     Other,
 }
 
-impl Endless {
-    /// The kind of a gRPC call, if its clients keep it open for as long as they run.
-    #[must_use]
-    pub fn of_call(path: &[u8]) -> Option<Endless> {
-        const CALLS: [(&[u8], Endless); 4] = [
-            (b".Watch/Watch", Endless::Watch),
-            (b"/Observe", Endless::Watch),
-            (b".Health/Watch", Endless::Other),
-            (b"/LeaseKeepAlive", Endless::Other),
-        ];
-        let call = CALLS.iter().find(|(name, _)| path.ends_with(name));
-        call.map(|(_, kind)| *kind)
-    }
-}
-
 /// All permits of one server.
 pub struct Permits {
     pub capacity: Arc<Capacity>,

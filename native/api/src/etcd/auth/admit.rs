@@ -1,44 +1,19 @@
-//! Authenticates etcd calls by the rules in `crate::auth::checks`.
-//! Methods not listed in [`required_access`] require root.
+//! Authenticates etcd calls by their method's policy, and the rules in `crate::http::checks`.
 
 use crate::etcd::EtcdCall;
+use crate::etcd::methods::Freshness;
 use crate::service::Requester;
 use crate::service::users::RequiredAccess;
 use raftwerk_net::grpc::Status;
-
-/// The call's service and method names.
-fn service_and_method(call: &EtcdCall) -> (&str, &str) {
-    let path = str::from_utf8(&call.head.path).unwrap_or_default();
-    let names = path.rsplit('.').next().unwrap_or_default();
-    names.split_once('/').unwrap_or_default()
-}
-
-fn required_access(call: &EtcdCall) -> RequiredAccess {
-    match service_and_method(call) {
-        // Clients call these before they log in.
-        ("Health", _) | (_, "Authenticate" | "AuthStatus" | "MemberList" | "Status") => {
-            RequiredAccess::Public
-        }
-        (_, "LeaseLeases") => RequiredAccess::Root,
-        // `etcdctl endpoint health` lists alarms. The handler requires root to change them.
-        (_, "Alarm") => RequiredAccess::User,
-        ("KV" | "Watch" | "Lease" | "Lock" | "Election", _) | (_, "UserGet" | "RoleGet") => {
-            RequiredAccess::User
-        }
-        _ => RequiredAccess::Root,
-    }
-}
 
 /// The fast path of authentication: identifies the caller from this node's copy of the users, which
 /// may be outdated. That is safe only for methods whose own read or write detects an outdated copy.
 /// Returns whether the caller was identified. If not, the call needs [`admit`].
 pub fn recognize(call: &mut EtcdCall) -> bool {
-    let detects_outdated_users = match service_and_method(call).1 {
-        "Range" | "Put" | "Txn" | "DeleteRange" => true,
-        // In a range, each page of the stream would have to confirm the users and authenticate the
-        // caller again. Doing that once, in `admit`, is cheaper.
-        "RangeStream" => !call.names_range(),
-        _ => false,
+    let detects_outdated_users = match call.method.users {
+        Freshness::Late => true,
+        Freshness::LateInMain => !call.names_range(),
+        Freshness::Read | Freshness::PerWatch => false,
     };
     if detects_outdated_users
         && call.caller.is_anonymous()
@@ -52,7 +27,7 @@ pub fn recognize(call: &mut EtcdCall) -> bool {
 
 /// Authenticates a call against up-to-date settings, and sets its caller.
 pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
-    let required_access = required_access(&call);
+    let required_access = call.method.access;
     if required_access == RequiredAccess::Public {
         return Ok(call);
     }
@@ -68,17 +43,8 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
         .await
     {
         Ok(caller) => call.caller = caller,
-        // Let a watch stream open with an anonymous caller. etcd clients expect an error for each
-        // watch that they create, not for the stream.
-        Err(_) if service_and_method(&call).0 == "Watch" => {}
+        Err(_) if call.method.users == Freshness::PerWatch => {}
         Err(error) => return Err(error.into()),
     }
     Ok(call)
-}
-
-impl EtcdCall {
-    /// Whether its method needs no authentication.
-    pub(in crate::etcd) fn is_public(&self) -> bool {
-        required_access(self) == RequiredAccess::Public
-    }
 }

@@ -112,7 +112,7 @@ mod tests {
                 .map(|chunk| std::io::Result::Ok(chunk.to_vec())),
         );
         let body = Body::from_stream(stream::iter(chunks).chain(stream::pending()));
-        let (_grpc_path, method) = super::super::find("/v3/lease/keepalive").unwrap();
+        let (_, method) = super::super::find("/v3/lease/keepalive").unwrap();
         messages(method, body)
     }
 

@@ -205,7 +205,7 @@ mod tests {
             ("/v3/kv/txn", encode_to_bytes(&large_transaction())),
             ("/v3/auth/user/list", encode_to_bytes(&users)),
         ] {
-            let (_grpc_path, method) = find(path).unwrap();
+            let (_, method) = find(path).unwrap();
             let message = method.output();
             let expected = to_json(encoded.clone(), message.clone());
             for chunk_size in [7, 5_000, usize::MAX] {
