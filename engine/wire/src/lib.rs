@@ -14,6 +14,7 @@
 //! | `client`   | a client and any node, over HTTP                     |
 //! | `routes`   | a client and any node: HTTP routes and their policy  |
 //! | `problem`  | a client and any node: the kinds of errors           |
+//! | `grpc`     | an etcd client and any node: statuses                |
 //! | `access`   | a client and any node: bodies of users and roles     |
 //! | `lease`    | a client and any node: bodies of leases              |
 //! | `frame`    | two nodes, over WebSocket                            |
@@ -35,6 +36,7 @@ pub mod entries;
 mod event_json;
 pub mod explain;
 pub mod frame;
+pub mod grpc;
 pub mod ids;
 #[cfg(test)]
 mod layers;

@@ -3,6 +3,7 @@
 //! A [`Problem`] carries its kind as an HTTP status and a name. Receivers convert the pair to an
 //! [`ErrorKind`] and act only on that, because the human-readable text may change.
 
+use crate::access::{AccessError, MAX_NAME_BYTES};
 use crate::client::Problem;
 
 macro_rules! kinds {
@@ -268,6 +269,49 @@ impl Problem {
         let mut all = ErrorKind::ALL.iter().copied();
         all.find(|kind| kind.status() == self.status && kind.name() == self.kind)
             .unwrap_or(ErrorKind::Unrecognized(self.status))
+    }
+}
+
+impl From<AccessError> for Problem {
+    fn from(error: AccessError) -> Problem {
+        let unauthenticated = |reason| Problem::new(ErrorKind::Unauthenticated, reason);
+        let impossible = |reason: &str| Problem::new(ErrorKind::NotPossible, reason);
+        match error {
+            AccessError::Anonymous => unauthenticated(
+                "authentication is enabled: send an Authorization header, or use --user",
+            ),
+            AccessError::BadToken => {
+                unauthenticated("the token is invalid or has expired; log in again")
+            }
+            AccessError::BadPassword => unauthenticated("invalid user name or password"),
+            AccessError::Denied(reason) => {
+                let reason = format!("permission denied: {reason}. Nothing was done");
+                Problem::new(ErrorKind::Denied, reason)
+            }
+            AccessError::Busy => Problem::new(
+                ErrorKind::Overloaded,
+                "too many concurrent logins; try again shortly",
+            ),
+            AccessError::NotEnabled => {
+                impossible("authentication is not enabled, so no token is needed")
+            }
+            AccessError::EmptyUser | AccessError::EmptyRole | AccessError::NameTooLong => {
+                impossible(&format!("a name must be 1 to {MAX_NAME_BYTES} bytes"))
+            }
+            AccessError::UserExists => impossible("the user already exists"),
+            AccessError::RoleExists => impossible("the role already exists"),
+            AccessError::NoSuchUser => impossible("there is no such user"),
+            AccessError::NoSuchRole => impossible("there is no such role"),
+            AccessError::RoleNotGranted => impossible("the user does not have this role"),
+            AccessError::PermissionNotGranted => {
+                impossible("the role has no permission for exactly these keys")
+            }
+            AccessError::NoRootUser => impossible("add the root user first"),
+            AccessError::NoRootRole => impossible("grant the root role to the root user first"),
+            AccessError::RootRequired => {
+                impossible("root is required while authentication is enabled")
+            }
+        }
     }
 }
 

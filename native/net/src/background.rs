@@ -12,6 +12,7 @@
 
 use crate::budget::response;
 use crate::limits::{BACKGROUND_BYTES, BACKGROUND_TIME};
+use crate::problem::ApiError;
 use std::any::Any;
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -21,7 +22,7 @@ use std::pin::{Pin, pin};
 use std::sync::LazyLock;
 use std::task::{Context, Poll};
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::task::{JoinError, JoinHandle, JoinSet};
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 static THREADS: LazyLock<Runtime> = LazyLock::new(|| {
@@ -57,7 +58,7 @@ pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Task
 /// The work panicked.
 pub async fn run_if_large<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, JoinError> {
+) -> Result<T, ApiError> {
     if response::is_reserved() {
         run(work).await
     } else {
@@ -71,10 +72,12 @@ type Erased = Box<dyn Any + Send>;
 pub struct Task<T>(JoinHandle<Erased>, PhantomData<fn() -> T>);
 
 impl<T: 'static> Future for Task<T> {
-    type Output = Result<T, JoinError>;
+    type Output = Result<T, ApiError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let polled = Pin::new(&mut self.0).poll(context);
+        let polled = Pin::new(&mut self.0)
+            .poll(context)
+            .map_err(|_| ApiError::stopping());
         polled.map_ok(|result| *result.downcast::<T>().expect("the work returns a T"))
     }
 }

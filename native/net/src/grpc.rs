@@ -2,12 +2,10 @@
 
 pub(crate) mod call;
 pub mod deadline;
-pub mod errors;
 mod outgoing;
-mod status;
 
 pub use outgoing::{Chunks, Outgoing, Responses};
-pub use status::{Code, Status};
+pub use raftwerk_wire::grpc::{Code, Status, errors};
 
 use crate::http2::hpack::Field;
 use bytes::Bytes;

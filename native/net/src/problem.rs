@@ -6,8 +6,9 @@
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use axum::response::IntoResponse;
-use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
+use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::grpc::{Code, Status};
 use raftwerk_wire::problem::ErrorKind;
 
 /// An error with its HTTP headers.
@@ -20,7 +21,7 @@ pub struct ApiError {
     retry_after: bool,
     revision: Option<u64>,
     /// What is too large is the stored data, not the request.
-    pub(crate) is_data_too_large: bool,
+    is_data_too_large: bool,
 }
 
 impl ApiError {
@@ -205,43 +206,33 @@ impl IntoResponse for ApiError {
 
 impl From<AccessError> for ApiError {
     fn from(error: AccessError) -> ApiError {
-        let unauthenticated = |reason| ApiError::new(ErrorKind::Unauthenticated, reason);
-        let impossible = |reason: &str| ApiError::new(ErrorKind::NotPossible, reason);
-        match error {
-            AccessError::Anonymous => unauthenticated(
-                "authentication is enabled: send an Authorization header, or use --user",
-            ),
-            AccessError::BadToken => {
-                unauthenticated("the token is invalid or has expired; log in again")
-            }
-            AccessError::BadPassword => unauthenticated("invalid user name or password"),
-            AccessError::Denied(reason) => {
-                let reason = format!("permission denied: {reason}. Nothing was done");
-                ApiError::new(ErrorKind::Denied, reason)
-            }
-            AccessError::Busy => ApiError::new(
-                ErrorKind::Overloaded,
-                "too many concurrent logins; try again shortly",
-            ),
-            AccessError::NotEnabled => {
-                impossible("authentication is not enabled, so no token is needed")
-            }
-            AccessError::EmptyUser | AccessError::EmptyRole | AccessError::NameTooLong => {
-                impossible(&format!("a name must be 1 to {MAX_NAME_BYTES} bytes"))
-            }
-            AccessError::UserExists => impossible("the user already exists"),
-            AccessError::RoleExists => impossible("the role already exists"),
-            AccessError::NoSuchUser => impossible("there is no such user"),
-            AccessError::NoSuchRole => impossible("there is no such role"),
-            AccessError::RoleNotGranted => impossible("the user does not have this role"),
-            AccessError::PermissionNotGranted => {
-                impossible("the role has no permission for exactly these keys")
-            }
-            AccessError::NoRootUser => impossible("add the root user first"),
-            AccessError::NoRootRole => impossible("grant the root role to the root user first"),
-            AccessError::RootRequired => {
-                impossible("root is required while authentication is enabled")
-            }
+        ApiError::from_problem(error.into())
+    }
+}
+
+impl From<ApiError> for Status {
+    fn from(error: ApiError) -> Status {
+        // etcd has no such limit, and its "request is too large" would blame the request.
+        if error.is_data_too_large {
+            return Code::InvalidArgument.with_message(error.problem.detail);
         }
+        Status::of(error.kind, &error.problem.detail)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_wire::grpc::errors::TOO_LARGE;
+
+    #[test]
+    fn only_a_large_request_is_blamed_for_its_size() {
+        let request = ApiError::new(ErrorKind::TooLarge, "too many users");
+        assert_eq!(Status::from(request), TOO_LARGE);
+        let data = ApiError::data_too_large("too many users");
+        assert_eq!(
+            Status::from(data),
+            Code::InvalidArgument.with_static("too many users")
+        );
     }
 }

@@ -6,8 +6,8 @@
 
 use raftwerk_net::background;
 use raftwerk_net::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
+use raftwerk_net::problem::ApiError;
 use tokio::sync::Semaphore;
-use tokio::task::JoinError;
 
 /// Decoding can expand a request a hundredfold, so only one medium and one large request run at a time.
 static DECODERS: [Semaphore; 2] = [Semaphore::const_new(1), Semaphore::const_new(1)];
@@ -19,7 +19,7 @@ static DECODERS: [Semaphore; 2] = [Semaphore::const_new(1), Semaphore::const_new
 pub async fn decode<T: Send + 'static>(
     length: usize,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, JoinError> {
+) -> Result<T, ApiError> {
     if length <= BUDGET_SMALL {
         return Ok(work());
     }
@@ -32,7 +32,9 @@ pub async fn decode<T: Send + 'static>(
             .await;
         background::run(work).await
     };
-    tokio::spawn(queued).await?
+    tokio::spawn(queued)
+        .await
+        .map_err(|_| ApiError::stopping())?
 }
 
 #[cfg(test)]

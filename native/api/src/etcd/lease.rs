@@ -1,6 +1,6 @@
 //! etcd's `Lease` service. Lease TTLs are tracked in `engine/node/src/leases.rs`.
 
-use super::errors::{EtcdError, NO_LEADER, UNEXPECTED_RESULT};
+use super::errors::{EtcdError, NO_LEADER, STOPPED, UNEXPECTED_RESULT};
 use super::methods::Requests;
 use super::{EtcdCall, pb};
 use crate::etcd::errors::rejected;
@@ -73,7 +73,9 @@ pub fn keep_alive(
         }
         // A stream is not polled while its client pauses. It must not keep shared permits
         // meanwhile, so a task runs the renewal.
-        tokio::spawn(renewal).map(|result| result?).right_future()
+        tokio::spawn(renewal)
+            .map(|result| result.unwrap_or(Err(STOPPED)))
+            .right_future()
     };
     let renewals = requests.then(admit).map(start);
     renewals.buffered(MAX_RENEWALS_PER_STREAM)

@@ -1,7 +1,7 @@
 //! etcd's `Maintenance` service. Except for alarms and `MoveLeader`, each method concerns only the
 //! contacted node.
 
-use super::errors::{COMPACTED, EtcdError, NO_LEADER, TIMED_OUT};
+use super::errors::{COMPACTED, EtcdError, NO_LEADER, STOPPED, TIMED_OUT};
 use super::pb::alarm_request::AlarmAction;
 use super::pb::{self};
 use super::snapshot::{CHECKSUM_BYTES, STORAGE_VERSION, Snapshot};
@@ -264,7 +264,7 @@ pub fn snapshot(
     // on a separate task, which keeps the permit even if the client cancels the call.
     stream::once(async move {
         let permit = backup::queued_permit(&node.permits).await?;
-        tokio::spawn(start(permit)).await?
+        tokio::spawn(start(permit)).await.unwrap_or(Err(STOPPED))
     })
     .try_flatten()
 }

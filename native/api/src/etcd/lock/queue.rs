@@ -95,7 +95,8 @@ pub async fn acquire(
             // meanwhile, the node then learns of the write before the cancellation, and removes the
             // key.
             LockStep::Write(command) => {
-                guard = tokio::spawn(write(call.clone(), guard, command)).await??;
+                let writing = tokio::spawn(write(call.clone(), guard, command));
+                guard = writing.await.map_err(|_| STOPPED)??;
             }
             // Another call with the same lease uses the same key, and has overwritten the value.
             // The store then no longer holds this call's value, so the call would have to keep it

@@ -5,10 +5,8 @@ use super::Code::{
     Unauthenticated, Unavailable,
 };
 use super::Status;
-use crate::problem::ApiError;
-use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
-use raftwerk_wire::problem::ErrorKind;
-use tokio::task::JoinError;
+use crate::access::{AccessError, MAX_NAME_BYTES};
+use crate::problem::ErrorKind;
 
 /// A limit is reached.
 pub const BUSY: Status = ResourceExhausted.with_static("etcdserver: too many requests");
@@ -29,9 +27,11 @@ pub fn is_timeout(kind: ErrorKind) -> bool {
     matches!(kind, NoLeader | NoMajority | OutcomeUnknown | Timeout)
 }
 
-impl From<ApiError> for Status {
-    fn from(error: ApiError) -> Status {
-        match error.kind() {
+impl Status {
+    /// The status for an error of the HTTP API.
+    #[must_use]
+    pub fn of(kind: ErrorKind, detail: &str) -> Status {
+        match kind {
             kind if is_timeout(kind) => TIMED_OUT,
             ErrorKind::LeaderLost | ErrorKind::Lost | ErrorKind::Transferring => {
                 Unavailable.with_static("etcdserver: leader changed")
@@ -44,22 +44,12 @@ impl From<ApiError> for Status {
             ErrorKind::Denied => AccessError::Denied(String::new()).into(),
             ErrorKind::NoSpace => NO_SPACE,
             ErrorKind::Overloaded => BUSY,
-            // etcd has no such limit, and its "request is too large" would blame the request.
-            ErrorKind::TooLarge if error.is_data_too_large => {
-                InvalidArgument.with_message(&error.problem().detail)
-            }
             ErrorKind::TooLarge => TOO_LARGE,
             // etcd has no equivalent for the remaining errors.
-            ErrorKind::SlowBody => Unavailable.with_message(&error.problem().detail),
-            kind if kind.status() < 500 => FailedPrecondition.with_message(&error.problem().detail),
-            _ => Unavailable.with_message(&error.problem().detail),
+            ErrorKind::SlowBody => Unavailable.with_message(detail),
+            kind if kind.status() < 500 => FailedPrecondition.with_message(detail),
+            _ => Unavailable.with_message(detail),
         }
-    }
-}
-
-impl From<JoinError> for Status {
-    fn from(_: JoinError) -> Status {
-        STOPPED
     }
 }
 
@@ -95,21 +85,5 @@ impl From<AccessError> for Status {
             AccessError::RootRequired => (InvalidArgument, "invalid auth management"),
         };
         code.with_message(format!("etcdserver: {text}"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_large_request_is_blamed_for_its_size() {
-        let request = ApiError::new(ErrorKind::TooLarge, "too many users");
-        assert_eq!(Status::from(request), TOO_LARGE);
-        let data = ApiError::data_too_large("too many users");
-        assert_eq!(
-            Status::from(data),
-            InvalidArgument.with_static("too many users")
-        );
     }
 }

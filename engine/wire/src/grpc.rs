@@ -1,5 +1,7 @@
 //! gRPC status codes and errors.
 
+pub mod errors;
+
 use std::borrow::Cow;
 
 /// The error codes of gRPC that are used here.
