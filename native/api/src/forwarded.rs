@@ -4,6 +4,7 @@
 use crate::forwarding;
 use crate::forwarding::{ForwardedRequest, ForwardedResponse};
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
+use crate::problems;
 use crate::service::backup::pins::execute_step;
 use crate::service::compaction::compaction_steps;
 use crate::service::digest::digest;
@@ -94,7 +95,7 @@ async fn execute(
         raftwerk_node::node::MAIN => groups.main.clone(),
         number => groups
             .with_replica(number)
-            .ok_or_else(ApiError::not_leader)?,
+            .ok_or_else(problems::not_leader)?,
     };
     // Unless the request has a `head` (see below), its sender has already authorized the user, so
     // it runs with full permissions here. An anonymous request is checked again, because the sender
@@ -274,7 +275,7 @@ fn decode_write(request: &[u8]) -> Result<Request, ApiError> {
 }
 
 fn too_large() -> ApiError {
-    ApiError::outcome_unknown("the response is too large to forward")
+    problems::outcome_unknown("the response is too large to forward")
 }
 
 /// Encodes the result of a write. This reserves no memory. The sending node has reserved memory for

@@ -7,7 +7,7 @@ use checker::{Layers, sources};
 
 const LAYERS: Layers = Layers {
     order: &[
-        &["limits"],
+        &["limits", "problems"],
         &["options", "auth", "encoding", "forwarding"],
         &["service"],
         &["monitor"],

@@ -5,7 +5,7 @@
 //!
 //! | Layer | Role |
 //! |---|---|
-//! | `limits` | Bounds on requests and responses |
+//! | `limits`, `problems` | Bounds on requests and responses; common errors |
 //! | `options`, `auth`, `encoding`, `forwarding` | Flags; passwords and tokens; large and binary messages; the connections that carry forwarded requests |
 //! | `service` | Every operation that more than one protocol uses, and the messages that forward them |
 //! | `monitor` | Background checks of health, memory and replica consistency |
@@ -33,6 +33,7 @@ mod layers;
 pub mod limits;
 mod monitor;
 pub mod options;
+pub mod problems;
 mod routes;
 mod service;
 

@@ -49,6 +49,7 @@ pub use watch::{Subscribe, Subscription, WatchError};
 pub use write::Write;
 
 use crate::forwarding::errors::stale_settings;
+use crate::problems;
 use group::{GroupHandle, RequestContext};
 use groups::{GroupRouter, Scope};
 use operation::AnyOperation;
@@ -194,7 +195,7 @@ async fn reroute(
         .await
         .flatten()
         .ok_or_else(|| match error.kind() {
-            NotLeader => group.with_advice(ApiError::no_leader()),
+            NotLeader => group.with_advice(problems::no_leader()),
             _ => group.with_migration_advice(error),
         })
 }

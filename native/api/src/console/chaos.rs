@@ -10,6 +10,7 @@ use crate::http::call::HttpCall;
 use crate::http::checks::proxy_headers;
 use crate::http::response::HttpResult;
 use crate::limits::{CHAOS_FORWARD_TIMEOUT, CRASH_DELAY, JSON_BODY_BYTES};
+use crate::problems;
 use crate::service::group::GroupHandle;
 use axum::body::Body;
 use axum::extract::State;
@@ -38,7 +39,7 @@ pub async fn chaos(
         return Err(ApiError::new(ErrorKind::ChaosDisabled, message));
     }
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
-    let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
+    let fault: Chaos = body::read(&call.body).map_err(|error| problems::bad_fault(&error))?;
     if call.parameters()?.strict_flag("everywhere")? {
         inject_everywhere(&main, &console, &fault, &call).await?;
     } else {

@@ -9,6 +9,7 @@ use crate::encoding::json::json;
 use crate::etcd::{Etcd, EtcdCall};
 use crate::limits::READY_TIMEOUT;
 use crate::monitor::health::{hardware_problem, refresh_disk};
+use crate::problems;
 use crate::service::divergence::local_problem;
 use axum::body::Body;
 use axum::extract::State;
@@ -100,7 +101,7 @@ pub async fn check_port(
     };
     let result = timeout(READY_TIMEOUT, probe).await;
     result
-        .unwrap_or_else(|_| Err(ApiError::read_timeout()))
+        .unwrap_or_else(|_| Err(problems::read_timeout()))
         .map_err(|error| {
             let message = format!(
                 "this node cannot serve range {name}: {}",

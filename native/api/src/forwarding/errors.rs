@@ -1,5 +1,6 @@
 //! The errors that both the sender of a request and the service report.
 
+use crate::problems;
 use raftwerk_core::{BadMembers, Refusal};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
@@ -28,9 +29,9 @@ impl RequestKind {
     /// The error for a request that may have been executed.
     pub fn outcome_unknown(self, message: &str) -> ApiError {
         match self {
-            RequestKind::Write => ApiError::outcome_unknown(message),
-            RequestKind::Change => ApiError::change_unknown(message),
-            RequestKind::Read => ApiError::read_timeout(),
+            RequestKind::Write => problems::outcome_unknown(message),
+            RequestKind::Change => problems::change_unknown(message),
+            RequestKind::Read => problems::read_timeout(),
         }
     }
 
@@ -50,7 +51,7 @@ pub fn stale_settings() -> ApiError {
 /// The API error for a rejection by the core.
 pub fn rejection_error(rejection: Refusal) -> ApiError {
     match rejection {
-        Refusal::NotLeader { .. } => ApiError::no_leader(),
+        Refusal::NotLeader { .. } => problems::no_leader(),
         Refusal::Overloaded => Limit::Requests
             .overloaded("this node's request queue is full. Nothing was done; try again shortly"),
         Refusal::TooLarge => {

@@ -4,6 +4,7 @@ use super::call::HttpCall;
 use super::response::{HttpResult, with_range_header};
 use crate::encoding::json::json;
 use crate::limits::JSON_BODY_BYTES;
+use crate::problems;
 use crate::service::ChangeSettings;
 use crate::service::compaction::Compact;
 use crate::service::groups::GroupRouter;
@@ -34,7 +35,7 @@ pub async fn compact(State(groups): State<Arc<GroupRouter>>, request: Request<Bo
             ApiError::new(ErrorKind::OutcomeUnknown, message)
         }
     })?;
-    let reply = reply.ok_or_else(ApiError::unexpected_result)?;
+    let reply = reply.ok_or_else(problems::unexpected_result)?;
     if !reply.hides_values {
         let message =
             "the history was compacted, but the console may still show its values; run it again";

@@ -3,6 +3,7 @@
 use super::call::HttpCall;
 use super::response::HttpResult;
 use crate::limits::FORWARD_TIMEOUT;
+use crate::problems;
 use crate::service::group::{GroupHandle, check_proxied_size};
 use crate::service::groups::{HEADER_ROUTED, set_routed_range};
 use axum::http::{HeaderMap, header};
@@ -23,7 +24,7 @@ pub async fn proxy_get(group: &GroupHandle, call: &HttpCall) -> HttpResult {
     group.node.check_admitted(/* forwarded */ false)?;
     let response = timeout(FORWARD_TIMEOUT, get_at(group, node, call))
         .await
-        .map_err(|_elapsed| group.with_advice(ApiError::no_leader()))?;
+        .map_err(|_elapsed| group.with_advice(problems::no_leader()))?;
     response.unwrap_or_else(|| Err(group.unreachable()))
 }
 

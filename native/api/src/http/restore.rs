@@ -12,6 +12,7 @@ use super::response::{HttpResult, no_content, with_revision_headers};
 use crate::auth::login::secrets::random_secret;
 use crate::encoding::decoding;
 use crate::limits::RESTORE_BYTES;
+use crate::problems;
 use crate::service::backup::users_of;
 use crate::service::errors::rejected;
 use crate::service::group::{GroupHandle, RequestContext, Served};
@@ -206,7 +207,7 @@ async fn propose(
             age_ms: None,
         }),
         Stored::Rejected(error) => Err(rejected(error)),
-        _ => Err(ApiError::unexpected_result()),
+        _ => Err(problems::unexpected_result()),
     }
 }
 
@@ -277,7 +278,7 @@ async fn adopt_users(
         // Do not go on to propose `finish`. A chunk that is still in flight could make it succeed
         // after all, and the keys would then be visible without their users.
         Stored::Rejected(error) => return Err(rejected(error)),
-        _ => return Err(ApiError::unexpected_result()),
+        _ => return Err(problems::unexpected_result()),
     }
     // A backup omits the secret that signs tokens.
     users.secret = random_secret();

@@ -1,5 +1,6 @@
 //! The reverse proxy behind `?node=N` and `raftwerk play`. The upstream node treats the request as a client's.
 
+use crate::problems;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderName, Method, Request, header};
 use axum::response::Response;
@@ -175,11 +176,11 @@ impl ProxyRequest {
             // `AnswerTooLarge` would tell the client that its write was not applied, but it may
             // have been.
             ClientError::TooLarge { .. } => self.error(ClientError::Unknown(error.to_string())),
-            ClientError::Unknown(_) if self.method == Method::GET => ApiError::read_timeout(),
+            ClientError::Unknown(_) if self.method == Method::GET => problems::read_timeout(),
             ClientError::Unknown(reason) if self.path.starts_with("/v1/cluster/") => {
-                ApiError::change_unknown(&reason)
+                problems::change_unknown(&reason)
             }
-            ClientError::Unknown(reason) => ApiError::outcome_unknown(&reason),
+            ClientError::Unknown(reason) => problems::outcome_unknown(&reason),
         }
     }
 }

@@ -14,6 +14,7 @@ pub use schedule::{BackupSchedule, Backups, run_schedule};
 use super::errors::rejected;
 use super::permits::NodePermits;
 use crate::limits::BACKUPS;
+use crate::problems;
 use crate::service::group::{GroupHandle, RangeCheck};
 use crate::service::{Context, Operation};
 use bytes::Bytes;
@@ -68,7 +69,7 @@ pub fn source_from(result: QueryResult) -> Result<BackupSource, ApiError> {
         QueryResult::AllWithLog(Some((store, unapplied))) => {
             Ok(BackupSource::new(*store, unapplied))
         }
-        _ => Err(ApiError::unexpected_result()),
+        _ => Err(problems::unexpected_result()),
     }
 }
 

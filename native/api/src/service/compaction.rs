@@ -4,6 +4,7 @@ use super::errors::rejected;
 use super::group::{GroupHandle, RequestContext, Served};
 use super::messages::ForwardedOperation;
 use super::{Context, Operation};
+use crate::problems;
 use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::redaction::MARKER;
 use raftwerk_kv::{COMPACTION_STEP, Command, CommandResult as Stored, Store, StoreError};
@@ -82,7 +83,7 @@ async fn propose(cx: &Context<'_>, command: Command) -> Result<Option<u64>, ApiE
         Stored::Compacted { revision } => Ok(Some(revision)),
         Stored::Rejected(StoreError::Compacted { .. }) => Ok(None),
         Stored::Rejected(error) => Err(rejected(error)),
-        _ => Err(ApiError::unexpected_result()),
+        _ => Err(problems::unexpected_result()),
     }
 }
 

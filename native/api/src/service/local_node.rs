@@ -8,6 +8,7 @@ use crate::auth::audit::AuditLog;
 use crate::auth::login::has_changed_password;
 use crate::forwarding::connection_pool::ConnectionPool;
 use crate::options::{ApiOptions, NodeInfo};
+use crate::problems;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::leadership::LeadershipReceiver;
 use raftwerk_channels::memory::memory_limit;
@@ -286,7 +287,7 @@ impl LocalNode {
     pub fn check_admitted(&self, forwarded: bool) -> Result<(), ApiError> {
         match self.peers.records.not_admitted() {
             None => Ok(()),
-            Some(_) if forwarded => Err(ApiError::not_leader()),
+            Some(_) if forwarded => Err(problems::not_leader()),
             Some(reason) => Err(not_admitted_error(&reason)),
         }
     }

@@ -16,6 +16,7 @@ use super::messages::ForwardedOperation;
 use crate::forwarding::errors::RequestKind;
 use crate::forwarding::{ForwardedRequest, ForwardedResponse, Forwarder};
 use crate::limits::FORWARD_TIMEOUT;
+use crate::problems;
 use crate::service::local_node::LocalNode;
 use futures_util::future::join_all;
 use raftwerk_channels::call::TrafficClass;
@@ -86,7 +87,7 @@ pub async fn confirmed_leader(
     group: &GroupHandle,
     origin: RequestContext<'_>,
 ) -> Result<Served<NodeId>, ApiError> {
-    let leader = || group.leader.borrow().leader.ok_or_else(ApiError::no_leader);
+    let leader = || group.leader.borrow().leader.ok_or_else(problems::no_leader);
     // Do not wait for an election, which would delay the sender's other ranges.
     leader()?;
     let read = group.read(origin, Some(ReadPath::Follower), &ReadQuery::Barrier);

@@ -12,6 +12,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use raftwerk_api::limits::JSON_BODY_BYTES;
+use raftwerk_api::problems;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::request_body;
@@ -59,7 +60,7 @@ struct FaultReport {
 /// `POST /v1/chaos`.
 pub async fn chaos(State(handler): State<FaultHandler>, body: Body) -> Result<Response, ApiError> {
     let body = request_body::read_limited(body, JSON_BODY_BYTES).await?;
-    let fault: Chaos = serde_json::from_slice(&body).map_err(|err| ApiError::bad_fault(&err))?;
+    let fault: Chaos = serde_json::from_slice(&body).map_err(|err| problems::bad_fault(&err))?;
     let done = handler.apply(fault).await?;
     let content_type = [(header::CONTENT_TYPE, "application/json")];
     let text = serde_json::to_vec(&done).expect("strings should serialize");

@@ -75,12 +75,12 @@ mod tests {
                 .unwrap()
                 .respond(error.into_response())
         };
-        let response = respond(ApiError::no_leader());
+        let response = respond(ApiError::stopping());
         assert_eq!(response.status(), StatusCode::OK);
         let body = axum::body::to_bytes(response.into_body(), 1_000)
             .await
             .unwrap();
-        let problem = ApiError::no_leader().json();
+        let problem = ApiError::stopping().json();
         assert_eq!(body, format!("id: main:7\nevent: end\ndata: {problem}\n\n"));
         for kind in [
             ErrorKind::Unauthenticated,

@@ -2,6 +2,7 @@
 
 use super::compacted;
 use crate::limits::{LEADERLESS_TIMEOUT, WATCH_PROGRESS};
+use crate::problems;
 use crate::service::group::GroupHandle;
 use crate::service::{Subscription, WatchError};
 use raftwerk_channels::leadership;
@@ -62,7 +63,7 @@ impl Feed {
         let item = tokio::select! {
             biased;
             () = group.closed() => Err(ApiError::stopping()),
-            () = group.cut_off(), if self.until == Until::LeaderIsLost => Err(ApiError::no_leader()),
+            () = group.cut_off(), if self.until == Until::LeaderIsLost => Err(problems::no_leader()),
             item = self.wait_for_item() => item,
         };
         self.ended |= item.is_err();
@@ -103,7 +104,7 @@ impl Feed {
                 leadership::wait_for_leader(&mut leaders),
             )
             .await;
-            known.map_err(|_| ApiError::no_leader())?;
+            known.map_err(|_| problems::no_leader())?;
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use super::{follows, range_is_gone};
 use crate::http::call::HttpCall;
 use crate::http::response::HttpResult;
 use crate::limits::{REQUEST_TIMEOUT, RETRY_DELAY, WATCH_PROGRESS};
+use crate::problems;
 use crate::service::groups::{GroupRouter, across_ranges, old_map};
 use axum::body::{Body, Bytes};
 use axum::http::header;
@@ -300,7 +301,7 @@ impl GroupWatch {
                             > REQUEST_TIMEOUT =>
                 {
                     return Err(match err.kind() {
-                        ErrorKind::NotLeader => ApiError::no_leader(),
+                        ErrorKind::NotLeader => problems::no_leader(),
                         _ => err,
                     });
                 }
@@ -326,7 +327,7 @@ impl GroupWatch {
         } else if self.follows {
             // The stream ended although the client wants more. This error is transient, so `next`
             // reopens the watch.
-            return Err(ApiError::no_leader());
+            return Err(problems::no_leader());
         }
         Ok(start)
     }

@@ -5,6 +5,7 @@
 use super::Opened;
 use super::feed::Item;
 use super::stream::{Stream, head};
+use crate::problems;
 use axum::body::{Body, BodyDataStream};
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -96,7 +97,7 @@ impl Events {
     async fn start(&mut self) -> Result<Option<Start>, ApiError> {
         let unreadable = |message: String| ApiError::new(ErrorKind::UnreadableEvent, message);
         let mut text = Vec::new();
-        while self.fill().await.map_err(|_| ApiError::no_leader())? {
+        while self.fill().await.map_err(|_| problems::no_leader())? {
             // Read up to the `[` that opens the changes, or to the end of a line.
             let end = self.unread.iter().position(|byte| b"[\n".contains(byte));
             let length = end.map_or(self.unread.len(), |index| index + 1);

@@ -4,6 +4,7 @@
 use super::base_header;
 use super::pins::{BackupStep, COORDINATOR_TIMEOUT, MAX_WRITE_PAUSE, Size, execute_step, pin};
 use crate::forwarding::Forwarder;
+use crate::problems;
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::{GroupRouter, old_map};
 use crate::service::messages::ForwardedOperation;
@@ -254,10 +255,10 @@ impl Coordinator {
         };
         timeout(STEP_TIMEOUT, response)
             .await
-            .map_err(|_| ApiError::read_timeout())?
+            .map_err(|_| problems::read_timeout())?
     }
 }
 
 fn decode_reply<T: DeserializeOwned>(reply: &[u8]) -> Result<T, ApiError> {
-    serde_json::from_slice(reply).map_err(|_| ApiError::unexpected_result())
+    serde_json::from_slice(reply).map_err(|_| problems::unexpected_result())
 }

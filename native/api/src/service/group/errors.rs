@@ -2,6 +2,7 @@
 
 use super::GroupHandle;
 use crate::forwarding::errors::{RequestKind, rejection_error, stale_settings};
+use crate::problems;
 use crate::service::errors::rejected;
 use crate::service::groups::old_map;
 use raftwerk_core::Refusal;
@@ -18,9 +19,9 @@ impl GroupHandle {
     pub fn explain(&self, kind: RequestKind, cause: RequestError<Box<AttemptError>>) -> ApiError {
         let error = match cause {
             RequestError::Failed(failure) => self.attempt_error(kind, *failure),
-            RequestError::NoLeader => ApiError::no_leader(),
+            RequestError::NoLeader => problems::no_leader(),
             RequestError::NotLeader(leader) => {
-                ApiError::not_leader().leader(leader.and_then(|id| self.node.published_url(id)))
+                problems::not_leader().leader(leader.and_then(|id| self.node.published_url(id)))
             }
         };
         // Status 503 invites a retry, but a retry cannot succeed in a group that was removed for
@@ -61,7 +62,7 @@ impl GroupHandle {
                 .node
                 .check_admitted(/* forwarded */ false)
                 .err()
-                .unwrap_or_else(ApiError::no_leader),
+                .unwrap_or_else(problems::no_leader),
             AttemptError::StaleSettings => stale_settings(),
             // `NoLeader` is used because nodes of every version retry a forwarded request after it.
             AttemptError::LoadingSnapshot => ApiError::new(
@@ -102,7 +103,7 @@ impl GroupHandle {
                 "the leader changed before the write was committed. The write did not happen; try \
                  again",
             ),
-            WriteOutcome::Unknown => ApiError::outcome_unknown(
+            WriteOutcome::Unknown => problems::outcome_unknown(
                 "the leader changed before the write was known to be committed",
             ),
         }
@@ -119,7 +120,7 @@ fn read_error(err: ReadError) -> ApiError {
             ApiError::new(ErrorKind::Removed, message)
         }
         ReadError::Rejected(err) => rejection_error(err),
-        ReadError::Starting => ApiError::starting(),
+        ReadError::Starting => problems::starting(),
         ReadError::Unauthorized => stale_settings(),
     }
 }

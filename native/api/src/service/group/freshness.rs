@@ -4,6 +4,7 @@ use super::settings::pre_write_error;
 use super::{GroupHandle, RequestContext};
 use crate::forwarding::errors::stale_settings;
 use crate::limits::REQUEST_TIMEOUT;
+use crate::problems;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Request, Store};
 use raftwerk_net::problem::ApiError;
@@ -107,7 +108,7 @@ impl GroupHandle {
         written.map_err(|error| match error.kind().status() {
             // A timeout (504) would tell the client that its write may have executed, but only the
             // notice was sent.
-            504 => self.with_advice(ApiError::no_leader()),
+            504 => self.with_advice(problems::no_leader()),
             _ => error,
         })?;
         *range.announced_secret.lock().await = secret;
@@ -189,7 +190,7 @@ impl GroupHandle {
         // meanwhile, so a task does.
         let confirmed = tokio::spawn(timeout(REQUEST_TIMEOUT, confirm)).await;
         let confirmed = confirmed.map_err(|_| ApiError::stopping())?;
-        confirmed.unwrap_or_else(|_| Err(ApiError::no_leader()))
+        confirmed.unwrap_or_else(|_| Err(problems::no_leader()))
     }
 
     /// The condition that the leader checks: the caller may write every key of the request's

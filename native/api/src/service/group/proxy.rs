@@ -3,6 +3,7 @@
 
 use super::GroupHandle;
 use crate::auth::login::Authenticator;
+use crate::problems;
 use crate::service::groups::old_map;
 use axum::http::{HeaderMap, HeaderValue, Request};
 use raftwerk_net::client::channel::{Requests, Responses};
@@ -33,7 +34,7 @@ impl GroupHandle {
         });
         best.ok_or_else(|| match settings.ranges.is_retired(self.number()) {
             true => old_map(),
-            false => self.with_advice(ApiError::no_leader()),
+            false => self.with_advice(problems::no_leader()),
         })
     }
 
@@ -63,7 +64,7 @@ impl GroupHandle {
     pub fn unreachable(&self) -> ApiError {
         match self.node.settings().ranges.is_retired(self.number()) {
             true => old_map(),
-            false => ApiError::not_leader(),
+            false => problems::not_leader(),
         }
     }
 

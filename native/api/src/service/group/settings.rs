@@ -2,6 +2,7 @@
 
 use super::{GroupHandle, RequestContext};
 use crate::limits::REQUEST_TIMEOUT;
+use crate::problems;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::CommandResult;
@@ -87,7 +88,7 @@ impl GroupHandle {
 /// timeout (504) would tell the client that it may have been executed. So report "no leader".
 pub fn pre_write_error(error: ApiError) -> ApiError {
     match error.kind() {
-        ErrorKind::Timeout => ApiError::no_leader(),
+        ErrorKind::Timeout => problems::no_leader(),
         _ => error,
     }
 }

@@ -2,6 +2,7 @@
 //! that has copies in several groups.
 
 use super::{as_user, shared_lease_entry};
+use crate::problems;
 use crate::service::group::RequestContext;
 use crate::service::groups::GroupRouter;
 use raftwerk_channels::call::TrafficClass;
@@ -54,6 +55,6 @@ impl GroupRouter {
 fn lease_log_result(applied: Result<AppliedWrite, ApiError>) -> Result<bool, ApiError> {
     match applied?.result {
         CommandResult::Compared { succeeded, .. } => Ok(succeeded),
-        _ => Err(ApiError::unexpected_result()),
+        _ => Err(problems::unexpected_result()),
     }
 }

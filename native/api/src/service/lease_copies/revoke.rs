@@ -3,6 +3,7 @@
 use super::search::SearchScope;
 use super::tickets::{new_ticket, run_ticket_step};
 use super::{as_user, shared_lease_entry};
+use crate::problems;
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::{GroupRouter, old_map};
 use raftwerk_channels::call::TrafficClass;
@@ -160,7 +161,7 @@ async fn write_revocation(
 
 fn revocation_result(applied: &AppliedWrite) -> Result<Deletion, ApiError> {
     let CommandResult::LeasesRevoked { count, revision } = applied.result else {
-        return Err(ApiError::unexpected_result());
+        return Err(problems::unexpected_result());
     };
     let leader = applied.leader;
     Ok(Deletion {

@@ -3,6 +3,7 @@
 
 use super::search::SearchScope;
 use super::{as_user, shared_lease_entry};
+use crate::problems;
 use crate::service::group::{GroupHandle, RequestContext, Served, pre_write_error};
 use crate::service::groups::{GroupRouter, old_map};
 use crate::service::random_id;
@@ -97,7 +98,7 @@ impl GroupRouter {
                 .await;
             // The client's own write has not been sent yet, so whatever went wrong, report an error
             // which says that nothing was done.
-            released.map_err(|_| group.with_advice(ApiError::no_leader()))?;
+            released.map_err(|_| group.with_advice(problems::no_leader()))?;
         }
         Ok(reserved.term)
     }

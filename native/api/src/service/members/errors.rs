@@ -1,5 +1,6 @@
 //! API errors for a failed membership change or leadership transfer.
 
+use crate::problems;
 use raftwerk_core::{Abort, Outcome};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::members::MembershipError;
@@ -27,7 +28,7 @@ pub fn not_changed(outcome: Outcome) -> ApiError {
             ErrorKind::LeaderLost,
             "the leader changed before this request was executed. Nothing was done; try again",
         ),
-        _ => ApiError::change_unknown("the leader changed while the change was in progress"),
+        _ => problems::change_unknown("the leader changed while the change was in progress"),
     }
 }
 
@@ -47,7 +48,7 @@ pub fn not_transferred(outcome: Outcome) -> ApiError {
             "the target's log is damaged. The leader has not changed",
         ),
         // The target may already have received TimeoutNow, and can still win.
-        _ => ApiError::change_unknown("the old leader stepped down before a new leader was known"),
+        _ => problems::change_unknown("the old leader stepped down before a new leader was known"),
     }
 }
 

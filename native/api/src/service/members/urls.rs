@@ -12,6 +12,7 @@
 
 use super::{rejection_error, submit};
 use crate::limits::REQUEST_TIMEOUT;
+use crate::problems;
 use crate::service::group::{GroupHandle, RequestContext, Served};
 use crate::service::local_node::LocalNode;
 use raftwerk_net::problem::ApiError;
@@ -84,7 +85,7 @@ pub async fn add(
         && node.settings().member_urls.get(&id) != Some(&url_text)
         && let Err(err) = reserve(main, id, url).await
     {
-        return Err(ApiError::change_unknown(&format!(
+        return Err(problems::change_unknown(&format!(
             "node {id} was added, but its URL may not have been recorded ({})",
             err.problem().kind
         )));
@@ -122,7 +123,7 @@ async fn reserve(main: &GroupHandle, id: NodeId, url: &PeerUrl) -> Result<(), Ap
         // at least as new, and a member that was just added cannot look removed.
         let used = main.node.peers.roster.used_ids();
         // The result of `try_reserve` on the newest settings. The update may run it several times.
-        let mut decision = Err(ApiError::no_leader());
+        let mut decision = Err(problems::no_leader());
         let mut update = |settings: &mut Settings| {
             decision = try_reserve(&main.node, &used, settings, id, url);
             decision.is_ok()
@@ -133,7 +134,7 @@ async fn reserve(main: &GroupHandle, id: NodeId, url: &PeerUrl) -> Result<(), Ap
             Err(err) if rejects_settings(main, &err) => {}
             // Only the reservation is in doubt, and the members have not changed. So return an
             // error that tells the client that it is safe to retry.
-            Err(err) if err.kind().may_have_executed() => return Err(ApiError::no_leader()),
+            Err(err) if err.kind().may_have_executed() => return Err(problems::no_leader()),
             written => written?,
         }
         match decision {
@@ -162,7 +163,7 @@ fn try_reserve(
         .peers
         .roster
         .members()
-        .ok_or_else(ApiError::no_leader)?;
+        .ok_or_else(problems::no_leader)?;
     let is_removed = |id: NodeId| used.contains(id.0) && !members.contains(&id);
     if is_removed(id) {
         return Err(rejection_error(MembershipError::UsedId(id)));

@@ -2,6 +2,7 @@
 
 use crate::forwarding::errors::RequestKind;
 use crate::limits::{HEALTH_TIMEOUT, REQUEST_TIMEOUT};
+use crate::problems;
 use crate::service::group::{GroupHandle, unresponsive};
 use crate::service::groups::{GroupRouter, old_map};
 use crate::service::local_node::LocalNode;
@@ -97,7 +98,7 @@ impl Ranges {
             ChangeError::TooLarge => crate::service::group::settings_too_large(),
             ChangeError::ReadFailed(end) => match self.main.explain(RequestKind::Read, end) {
                 // A 504 would suggest an unknown outcome, but the change never started.
-                error if error.kind() == ErrorKind::Timeout => ApiError::no_leader(),
+                error if error.kind() == ErrorKind::Timeout => problems::no_leader(),
                 error => error,
             },
             ChangeError::WriteFailed(end) => self.main.explain(RequestKind::Write, end),
