@@ -85,6 +85,7 @@ use monitor::tasks::supervise;
 use raftwerk_net::grpc::{CallHeaders, Messages, Responses};
 use raftwerk_net::listener;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::streaming::Endless;
 use raftwerk_net::tls::Remote;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
@@ -289,7 +290,7 @@ impl listener::Protocols for Api {
         etcd::call(Arc::clone(&self.etcd), head, remote, requests)
     }
 
-    fn call_policy(&self, path: &[u8]) -> (Ports, Option<listener::Endless>) {
+    fn call_policy(&self, path: &[u8]) -> (Ports, Option<Endless>) {
         etcd::Method::find(path).map_or((Ports::Client, None), |method| {
             (method.ports, method.endless())
         })

@@ -10,11 +10,12 @@
 //! hold locks that it shares with the event loop only briefly, because it may be descheduled while
 //! holding them.
 
-use crate::budget::response;
-use crate::limits::{BACKGROUND_BYTES, BACKGROUND_TIME};
+pub use crate::budget::report_message_size;
+
+use crate::budget::{HAS_LARGE_MESSAGE, response};
+use crate::limits::BACKGROUND_TIME;
 use crate::problem::ApiError;
 use std::any::Any;
-use std::cell::Cell;
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::panic::resume_unwind;
@@ -34,11 +35,6 @@ static THREADS: LazyLock<Runtime> = LazyLock::new(|| {
         .build()
         .expect("a runtime without I/O or timers always builds")
 });
-
-thread_local! {
-    /// Set while the connection that is being polled has a large message.
-    static HAS_LARGE_MESSAGE: Cell<bool> = const { Cell::new(false) };
-}
 
 type Connection = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -92,13 +88,6 @@ fn spawn(work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
         let _guard = main_runtime.as_ref().map(Handle::enter);
         work()
     })
-}
-
-/// Reports that the current connection is processing a message of this size.
-pub fn report_message_size(bytes: usize) {
-    if bytes >= BACKGROUND_BYTES {
-        HAS_LARGE_MESSAGE.set(true);
-    }
 }
 
 /// Serves a connection, moving it to the background threads while it has [large
@@ -219,6 +208,7 @@ fn lower_priority() -> impl Fn() {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::BACKGROUND_BYTES;
     use std::thread;
     use tokio::sync::{mpsc, oneshot};
     use tokio::task::yield_now;

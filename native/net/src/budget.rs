@@ -55,15 +55,28 @@ pub mod delivery;
 pub mod response;
 pub mod share;
 
-use crate::grpc::deadline;
-use crate::limits::{BUDGET_MEDIUM, BUDGET_SMALL, INBOUND_BYTES, OUTBOUND_BYTES};
-use crate::pace::{Memory, unless_stalled};
+use crate::limits::{BACKGROUND_BYTES, BUDGET_MEDIUM, BUDGET_SMALL, INBOUND_BYTES, OUTBOUND_BYTES};
+use crate::pace::{Memory, queue_deadline, unless_stalled};
 use axum::body::Bytes;
 use share::Share;
+use std::cell::Cell;
 use std::pin::pin;
 use std::sync::{Arc, LazyLock, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
+
+thread_local! {
+    /// Set while the connection that is being polled has a large message.
+    pub(crate) static HAS_LARGE_MESSAGE: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Reports that the current connection is processing a message of this size. A large one moves it
+/// to the [background threads](crate::background).
+pub fn report_message_size(bytes: usize) {
+    if bytes >= BACKGROUND_BYTES {
+        HAS_LARGE_MESSAGE.set(true);
+    }
+}
 
 /// The number of bytes per semaphore permit. Permit counts are limited to 32 bits.
 const UNIT: usize = 1 << 10;
@@ -279,7 +292,7 @@ impl Budget {
     }
 
     /// Like [`Budget::wait`], but returns `None` if the request's queue timeout
-    /// ([`deadline::for_queue`]) has expired during a shortage.
+    /// ([`queue_deadline`]) has expired during a shortage.
     pub async fn wait_with_timeout(&self, bytes: usize) -> Option<Reservation> {
         if bytes <= BUDGET_SMALL {
             return Some(Reservation::default());
@@ -292,7 +305,7 @@ impl Budget {
                 || capacity.requests.is_active()
                 || Memory::current().is_short()
         };
-        let expires_at = deadline::for_queue(Instant::now());
+        let expires_at = queue_deadline(Instant::now());
         Box::pin(self.wait_until(bytes, expires_at, blocks_others)).await
     }
 
@@ -359,8 +372,7 @@ async fn acquire(semaphore: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit 
 
 impl Permits {
     fn into_reservation(self, bytes: usize) -> Reservation {
-        // A large message moves its connection to the low-priority threads.
-        crate::background::report_message_size(bytes);
+        report_message_size(bytes);
         Reservation {
             permits: Some(Arc::new(self)),
             is_write: false,

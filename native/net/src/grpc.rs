@@ -1,13 +1,11 @@
 //! gRPC on the streams of [`http2`](crate::http2): the headers, messages and status of a call.
 
-pub(crate) mod call;
 pub mod deadline;
 mod outgoing;
 
 pub use outgoing::{Chunks, Outgoing, Responses};
 pub use raftwerk_wire::grpc::{Code, Status, errors};
 
-use crate::http2::hpack::Field;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use tokio::time::Instant;
@@ -45,7 +43,7 @@ pub struct CallHeaders {
 impl CallHeaders {
     /// Returns `None` for a request that is not gRPC. Such a request must get an ordinary HTTP
     /// response: gRPC reports errors with status 200, which its client would take for success.
-    pub(crate) fn from_fields(fields: &[Field]) -> Option<CallHeaders> {
+    pub(crate) fn from_fields(fields: &[(Bytes, Bytes)]) -> Option<CallHeaders> {
         let mut head = CallHeaders::default();
         let mut is_post = false;
         let mut is_grpc = false;

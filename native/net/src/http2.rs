@@ -5,23 +5,24 @@
 //! it has its memory. And it resets calls from etcd 3.4 and 3.5.0 clients, which send a URL as
 //! `:authority`.
 //!
-//! One task reads frames (`frames`, `hpack`), polls all gRPC calls (`grpc::call`) and other
+//! One task reads frames (`frames`, `hpack`), polls all gRPC calls (`call`) and other
 //! requests (`exchange`), and sends their output in one write. A stream's receive window grows only
 //! as its request is read, and a response produces its next chunk only once the previous one is
 //! queued (`streams`). `unread` limits buffered input, and `flood` limits control frames.
 
 mod admission;
+mod call;
 mod exchange;
 mod flood;
 pub(crate) mod frames;
-pub(crate) mod hpack;
+mod hpack;
 mod probe;
-pub(crate) mod streams;
+mod streams;
 mod unread;
 
 pub use exchange::Duplex;
 
-use crate::grpc::{self, CallHeaders, Messages, Responses};
+use crate::grpc::{CallHeaders, Messages, Responses};
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HTTP2_BUFFER_BYTES, HTTP2_PING_INTERVAL, REQUEST_HEAD_BYTES,
 };
@@ -120,9 +121,9 @@ pub async fn serve(
                 if let Some(head) = CallHeaders::from_fields(reader.fields()) {
                     let max_bytes = service.max_message_bytes();
                     let deadline = head.deadline;
-                    let requests = grpc::call::requests(streams.clone(), id, max_bytes);
+                    let requests = call::requests(streams.clone(), id, max_bytes);
                     let responses = service.call(head, requests);
-                    let call = grpc::call::respond(streams, id, responses, deadline);
+                    let call = call::respond(streams, id, responses, deadline);
                     grpc_calls.push(Abortable::new(call, cancel));
                     continue;
                 }

@@ -1,27 +1,20 @@
 //! Network transport: listeners, TLS, HTTP/2, gRPC, the client and memory budgets.
 //!
-//! This crate knows nothing about Raft or the store.
+//! This crate knows nothing about Raft or the store. It applies each route's policy, but names no
+//! route. Each layer uses only those in the rows above its own. `layers.rs` checks both.
 //!
-//! | Module         | Purpose                                                           |
-//! |----------------|-------------------------------------------------------------------|
-//! | `listener`     | Accepts, limits and serves connections                            |
-//! | `http2`        | The HTTP/2 server                                                 |
-//! | `grpc`         | gRPC calls on HTTP/2 streams                                      |
-//! | `client`       | The HTTP and gRPC client, which tells "not sent" from "unknown"   |
-//! | `route`        | Finds the route of each request                                   |
-//! | `tls`          | Certificates and peer authentication                              |
-//! | `guard`        | Rejects cross-site requests and DNS rebinding                     |
-//! | `problem`      | Errors as HTTP responses                                          |
-//! | `request_body` | Reads a request body within its limits                            |
-//! | `percent`      | Percent-decoding for URLs and gRPC errors                         |
-//! | `etag`, `dns`  | Entity tags, and DNS framing over TCP                             |
-//! | `budget`       | Memory budgets for requests and responses                         |
-//! | `pace`         | How long to wait for a client that has stalled                    |
-//! | `rejections`   | Counts and logs what the limits reject                            |
-//! | `background`   | Low-priority threads for large messages and slow client work      |
-//! | `time_slice`   | Limits the time that all streams together take from Raft          |
-//! | `open_files`   | Divides the file descriptor limit                                 |
-//! | `shutdown`     | The phases of a graceful shutdown                                 |
+//! | Layer | Role |
+//! |---|---|
+//! | `limits`, `replace` | Bounds on connections, memory and waits; replaces a file atomically |
+//! | `problem`, `route`, `streaming`, `hangup` | Errors as responses; each request's route; the marks of endless responses; detects a disconnect |
+//! | `percent`, `etag`, `dns` | Percent-decoding, entity tags, and DNS framing over TCP |
+//! | `shutdown`, `open_files`, `time_slice` | The phases of a shutdown; the shares of file descriptors, and of time taken from Raft |
+//! | `pace`, `rejections` | How long to wait for a stalled client; counts and logs what the limits reject |
+//! | `budget` | Memory budgets for requests and responses |
+//! | `background`, `request_body`, `guard`, `tls` | Low-priority threads; reads a body within its limits; rejects cross-site requests; certificates |
+//! | `grpc` | The headers, messages and deadline of a call |
+//! | `http2` | The HTTP/2 server |
+//! | `listener`, `client` | Accepts, limits and serves connections; the client, which tells "not sent" from "unknown" |
 
 pub mod background;
 pub mod budget;
@@ -30,7 +23,10 @@ pub mod dns;
 pub mod etag;
 pub mod grpc;
 pub mod guard;
+mod hangup;
 pub mod http2;
+#[cfg(test)]
+mod layers;
 pub mod limits;
 pub mod listener;
 pub mod open_files;
@@ -38,8 +34,11 @@ pub mod pace;
 pub mod percent;
 pub mod problem;
 pub mod rejections;
+#[path = "../../disk/src/replace.rs"]
+mod replace;
 pub mod request_body;
 pub mod route;
 pub mod shutdown;
+pub mod streaming;
 pub mod time_slice;
 pub mod tls;

@@ -2,7 +2,6 @@
 
 mod connection;
 mod event_source;
-mod hangup;
 mod linger;
 mod parse_errors;
 mod peer_port;
@@ -10,16 +9,16 @@ mod permits;
 mod policy;
 mod socket;
 
-pub use connection::{FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
-pub use hangup::Hangup;
+pub use crate::hangup::Hangup;
+pub use connection::{FORWARDING_PROTOCOL, is_reserved_for};
 pub use peer_port::{NodesOnly, is_relayed, mark_relayed};
-pub use permits::Endless;
 pub use policy::ListenerPolicy;
 
 use crate::grpc::{CallHeaders, Messages, Responses};
 use crate::open_files::SocketLimits;
 use crate::pace::Capacity;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
+use crate::streaming::Endless;
 use crate::tls::Remote;
 use axum::Router;
 use connection::connection;

@@ -27,7 +27,9 @@
 //! A request that waits for memory holds its body and its permits. After its queue timeout, it
 //! fails during any of the shortages of memory, connections or request slots.
 
-use crate::limits::{HTTP2_REQUESTS_OF_NODE, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE, STALL_TIMEOUT};
+use crate::limits::{
+    HTTP2_REQUESTS_OF_NODE, QUEUE_WAIT, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE, STALL_TIMEOUT,
+};
 use parking_lot::Mutex;
 use std::pin::pin;
 use std::sync::LazyLock;
@@ -42,6 +44,22 @@ const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a reported shortage lasts. Every stalled client is checked within this time.
 const SHORTAGE_TIME: Duration = Duration::from_secs(2);
+
+tokio::task_local! {
+    /// The deadline of the gRPC call being polled.
+    pub(crate) static DEADLINE: Instant;
+}
+
+/// When the current request must stop waiting in a queue that it entered at `joined`.
+///
+/// Without a gRPC deadline, that is [`QUEUE_WAIT`] later. With one, it is [`QUEUE_WAIT`] after the
+/// deadline. The deadline then always expires first, so the client gets `DeadlineExceeded` rather
+/// than an overload error.
+#[must_use]
+pub fn queue_deadline(joined: Instant) -> Instant {
+    let deadline = DEADLINE.try_with(|deadline| *deadline);
+    deadline.unwrap_or(joined) + QUEUE_WAIT
+}
 
 /// Tests set this variable to make clients' pauses count that many times.
 static SPEEDUP: LazyLock<u32> = LazyLock::new(|| {

@@ -324,3 +324,6 @@ impl From<h2::Error> for CallError {
         CallError::Unknown(error.to_string())
     }
 }
+
+#[cfg(test)]
+mod tests;

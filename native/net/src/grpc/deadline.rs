@@ -2,7 +2,7 @@
 //! enforces the deadline too.
 
 use super::{Code, Responses, Status};
-use crate::limits::QUEUE_WAIT;
+use crate::pace::DEADLINE;
 use futures_util::{StreamExt, stream};
 use std::task::Poll;
 use std::time::Duration;
@@ -25,22 +25,6 @@ const UNITS: [(u8, u64); 6] = [
 
 /// The number in the header has at most eight digits.
 const MAX_COUNT: u128 = 99_999_999;
-
-tokio::task_local! {
-    /// The deadline of the call being polled.
-    static DEADLINE: Instant;
-}
-
-/// When the current request must stop waiting in a queue that it entered at `joined`.
-///
-/// Without a gRPC deadline, that is [`QUEUE_WAIT`] later. With one, it is [`QUEUE_WAIT`] after the
-/// deadline. The deadline then always expires first, so the client gets `DeadlineExceeded` rather
-/// than an overload error.
-#[must_use]
-pub fn for_queue(joined: Instant) -> Instant {
-    let deadline = DEADLINE.try_with(|deadline| *deadline);
-    deadline.unwrap_or(joined) + QUEUE_WAIT
-}
 
 /// Converts a header value to a deadline. Returns `None` if it is malformed or centuries away.
 #[must_use]
@@ -92,6 +76,8 @@ pub fn limit(deadline: Option<Instant>, mut responses: Responses) -> Responses {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::QUEUE_WAIT;
+    use crate::pace::queue_deadline;
 
     #[tokio::test]
     async fn only_call_without_deadline_has_queue_timeout() {
@@ -100,7 +86,7 @@ mod tests {
             let call = stream::once(async move {
                 // A call with a deadline may queue past that deadline. Any other call times out
                 // long before.
-                assert_eq!(for_queue(Instant::now()) > deadline, given.is_some());
+                assert_eq!(queue_deadline(Instant::now()) > deadline, given.is_some());
                 Ok(bytes::Bytes::new().into())
             });
             assert!(limit(given, call.boxed()).next().await.unwrap().is_ok());

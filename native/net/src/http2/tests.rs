@@ -1,6 +1,5 @@
 //! Tests of the server with the `h2` client. `raw` sends frames that no library would.
 
-mod channel;
 mod raw;
 mod requests;
 

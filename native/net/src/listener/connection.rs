@@ -2,13 +2,13 @@
 
 use super::Protocols;
 use super::event_source::EventSource;
-use super::hangup::Hangup;
 use super::linger;
 use super::parse_errors::{ExplainErrors, ResponsePhase};
 use super::peer_port::NodesOnly;
-use super::permits::{ConnectionPermit, ConnectionState, Endless, Permits};
+use super::permits::{ConnectionPermit, ConnectionState, Permits};
 use super::policy::{ListenerPolicy, Stream};
 use crate::grpc::{self, Code};
+use crate::hangup::Hangup;
 use crate::http2;
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, LINGER_PAUSE, LINGER_TIMEOUT, PERMIT_WAIT,
@@ -17,6 +17,7 @@ use crate::limits::{
 use crate::problem::ApiError;
 use crate::route;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
+use crate::streaming::{Endless, UNBUFFERED};
 use crate::tls::Remote;
 use axum::Router;
 use axum::body::Body;
@@ -82,9 +83,6 @@ fn reject_at_probe_port() -> ApiError {
     let message = format!("this port serves only {}", paths.join(", "));
     ApiError::new(ErrorKind::NoSuchPath, message)
 }
-
-/// The header that stops nginx from buffering a streamed response.
-pub const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 
 /// The service of an HTTP/2 connection.
 struct Http2<'a> {

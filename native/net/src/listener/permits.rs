@@ -25,6 +25,7 @@ use crate::limits::{
 use crate::open_files::SocketLimits;
 use crate::pace::{Capacity, Memory};
 use crate::rejections::Limit;
+use crate::streaming::Endless;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,15 +39,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The permits that stay free when memory runs short, for example for an operator who deletes keys.
 const SPARE_CONNECTIONS: usize = 64;
-
-/// Marks a response that may never end.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Endless {
-    /// A watch or an election observer. Only a limited number of connections may carry these.
-    Watch,
-    /// Any other stream, such as lease renewals.
-    Other,
-}
 
 /// All permits of one server.
 pub struct Permits {

@@ -1,8 +1,8 @@
 //! A connection's socket, which owns its permit and disconnects slow readers.
 
-use super::hangup::{Hangup, Input};
 use super::permits::{ConnectionPermit, ConnectionState};
 use crate::budget::delivery::stalled;
+use crate::hangup::{Hangup, Input};
 use crate::limits::{SLOW_BYTES, TCP_KEEPALIVE_TIME};
 use socket2::{SockRef, TcpKeepalive};
 use std::io::{self, IoSlice};

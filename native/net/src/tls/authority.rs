@@ -6,11 +6,9 @@
 //! covers only one certificate. The one for peers grants full access, so it exists only in memory.
 //! Nothing expires, because every node's host has the CA's key anyway.
 
-#[path = "../../../disk/src/replace.rs"]
-mod replace;
-
 use super::files::{Files, file_error};
 use super::{Sources, TlsError, provider};
+use crate::replace;
 
 use rcgen::ExtendedKeyUsagePurpose::{self, ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};

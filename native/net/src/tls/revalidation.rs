@@ -5,7 +5,7 @@
 
 use super::Configs;
 use super::expiry::{Validity, now};
-use crate::listener::Hangup;
+use crate::hangup::Hangup;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! failing delays others by only a hash or two, however many connections it uses.
 
 use parking_lot::Mutex;
-use raftwerk_net::grpc::deadline;
+use raftwerk_net::pace::queue_deadline;
 use raftwerk_net::rejections::Limit;
 use raftwerk_wire::access::AccessError;
 use std::collections::HashMap;
@@ -70,7 +70,7 @@ impl Queue {
             }
             permit
         };
-        let permit = timeout_at(deadline::for_queue(Instant::now()), acquire_all);
+        let permit = timeout_at(queue_deadline(Instant::now()), acquire_all);
         permit
             .await
             .map_err(|_| Limit::Logins.reject(AccessError::Busy))

@@ -1,14 +1,16 @@
 //! Runs one gRPC call on an HTTP/2 stream. Each message has a five-byte prefix (a compression flag
 //! and a length), and trailers carry the status.
 
-use super::errors::BUSY;
-use super::{Code, Messages, Outgoing, PREFIX_BYTES, Responses, Status, deadline, message_prefix};
+use super::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
+use super::hpack;
+use super::streams::SharedStreams;
 use crate::background;
 use crate::budget::INBOUND;
 use crate::budget::delivery::Delivery;
-use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
-use crate::http2::hpack;
-use crate::http2::streams::SharedStreams;
+use crate::grpc::errors::BUSY;
+use crate::grpc::{
+    Code, Messages, Outgoing, PREFIX_BYTES, Responses, Status, deadline, message_prefix,
+};
 use crate::limits::{BUDGET_SMALL, HTTP2_BUFFER_BYTES};
 use crate::rejections::Limit;
 use crate::request_body::Upload;

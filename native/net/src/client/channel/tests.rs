@@ -1,10 +1,16 @@
-//! Tests of the server with [`Channel`], over which nodes proxy streams.
+//! Tests [`Channel`], over which nodes proxy streams, against our HTTP/2 server.
 
-use super::*;
 use crate::client::channel::{self, CallError, Channel, ChannelOptions};
 use crate::client::{self, Limits};
-use crate::grpc::Code;
+use crate::grpc::{CallHeaders, Code, Messages, Responses};
+use crate::http2::{Service, serve};
+use axum::body::Body;
+use axum::http::{Request, Response};
+use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, stream};
 use raftwerk_wire::peer_url::PeerUrl;
+use std::future::pending;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
