@@ -104,27 +104,27 @@ routes! {
     Restore        POST   "/v1/restore"              Root       Always Always Client Shared   No      Whole  Check Store  Check   No     Forward No;
     Compact        POST   "/v1/compact"              Root       Read   Always Client Shared   No      Whole  Check Store  Check   No     Forward No;
     ListAlarms     GET    "/v1/alarms"               Root       Read   No     Client Shared   Yes     Whole  Check Reject Check   No     Forward No;
-    DisarmAlarms   DELETE "/v1/alarms"               Root       Read   No     Client Shared   No      Whole  Check Reject Check   No     Forward No;
+    DisarmAlarms   DELETE "/v1/alarms"               Root       Read   Always Client Shared   No      Whole  Check Reject Check   No     Forward No;
     // Members and ranges
     Status         GET    "/v1/cluster"              NodeOrUser Local  No     Peer   Reserved Yes     Whole  Check Ignore Skip    No     Forward Both;
     ListMembers    GET    "/v1/cluster/members"      Membership Local  No     Client Reserved Yes     Whole  Check Main   Check   No     Forward No;
     ChangeMembers  POST   "/v1/cluster/members"      Membership Read   Always Peer   Reserved No      Whole  Check Main   Check   No     Forward No;
     RemoveMember   DELETE "/v1/cluster/members/{id}" Root       Read   Always Client Reserved No      Whole  Check Main   Check   No     Forward No;
-    Transfer       POST   "/v1/cluster/transfer"     Root       Read   No     Client Reserved No      Whole  Check Leader Check   No     Forward Console;
+    Transfer       POST   "/v1/cluster/transfer"     Root       Read   Always Client Reserved No      Whole  Check Leader Check   No     Forward Console;
     ListRanges     GET    "/v1/ranges"               Root       Local  No     Client Reserved Yes     Whole  Check Reject Check   No     Forward Console;
-    ChangeRanges   POST   "/v1/ranges"               Root       Always No     Client Reserved No      Whole  Check Reject Check   No     Forward Console;
+    ChangeRanges   POST   "/v1/ranges"               Root       Always Always Client Reserved No      Whole  Check Reject Check   No     Forward Console;
     PlanRanges     POST   "/v1/ranges/plan"          Root       Always No     Client Reserved No      Whole  Check Reject Check   No     Forward Console;
     // Between nodes. The handler of the statistics hides key names from anyone but root.
     Peer           GET    "/v1/peer"                 Public     Read   No     Nodes  Reserved Yes     Socket Check Ignore Check   No     No      No;
     Forwarding     ANY    "/v1/propose"              Root       Read   No     Nodes  Reserved No      Tunnel Check Ignore Check   No     No      No;
-    ReserveId      POST   "/v1/cluster/ids"          NodeOrRoot Always No     Nodes  Reserved No      Whole  Check Ignore Check   No     Forward No;
+    ReserveId      POST   "/v1/cluster/ids"          NodeOrRoot Always Always Nodes  Reserved No      Whole  Check Ignore Check   No     Forward No;
     NodeStatistics GET    "/v1/cluster/figures"      NodeOrRoot Read   No     Nodes  Reserved Yes     Whole  Check Ignore Check   No     Forward No;
     // The console. Its probe tells an unknown caller no more than etcd's public status does.
     ConsoleProbe   GET    "/v1/cluster/console"      Public     Read   No     Client Reserved Yes     Whole  Check Ignore Skip    No     Own     Console;
     Observe        GET    "/v1/observe"              Root       Local  No     Client Shared   Yes     Socket Skip  Reject Check   No     Own     Console;
-    Recording      GET    "/v1/past"                 Root       Local  No     Client Shared   Yes     Whole  Check Reject Check   No     Own     Console;
+    Recording      GET    "/v1/past"                 Root       Local  Always Client Shared   Yes     Whole  Check Reject Check   No     Own     Console;
     Statistics     GET    "/v1/figures"              Root       Local  No     Client Reserved Yes     Whole  Check Reject Check   No     Forward Console;
-    Chaos          POST   "/v1/chaos"                Root       Local  No     Client Reserved No      Whole  Check Reject Check   No     Own     Console;
+    Chaos          POST   "/v1/chaos"                Root       Local  Always Client Reserved No      Whole  Check Reject Check   No     Own     Console;
     // Probes
     Metrics        GET    "/metrics"                 Public     Read   No     Probe  Reserved Yes     Whole  Skip  Ignore Check   No     Own     No;
     Liveness       GET    "/healthz" | "/livez" | "/livez/serializable_read"
@@ -235,6 +235,24 @@ mod tests {
         ] {
             assert_eq!(Route::of(method, path), route, "{method} {path}");
         }
+    }
+
+    #[test]
+    fn every_change_that_needs_root_is_audited() {
+        let may_change = |route: &&Route| {
+            let is_open = matches!(
+                route.policy().access,
+                Access::Public | Access::User | Access::NodeOrUser
+            );
+            route.method() != "GET" && !is_open
+        };
+        let changes = Route::ALL.iter().filter(may_change);
+        let omitted = Vec::from_iter(changes.filter(|route| route.policy().audit != Audit::Always));
+        // These change nothing.
+        assert_eq!(
+            omitted,
+            [&Route::PlanRanges, &Route::Forwarding, &Route::Unknown]
+        );
     }
 
     #[test]

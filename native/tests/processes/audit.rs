@@ -49,7 +49,7 @@ fn base64(text: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn administration_and_failed_logins_are_logged_by_default() {
+async fn administration_and_logins_are_logged_by_default() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader().await;
     let root = client_of(&cluster, "root", SECRET);
@@ -82,9 +82,11 @@ async fn administration_and_failed_logins_are_logged_by_default() {
         r#"anonymous: add user "root": ok"#,
         r#"anonymous: grant role "root" to user "root": ok"#,
         "anonymous: enable authentication: ok",
+        r#"user "root": log in: ok"#,
         r#"user "root": add user "ada": ok"#,
         r#"user "root": add role "a\nb": ok"#,
         r#"user "root": delete user "bob": rejected (409 Conflict)"#,
+        r#"user "ada": log in: ok"#,
         r#"user "ada": change users or roles: rejected (403 Forbidden)"#,
         r#"user "ada": grant role "root" to user "ada": rejected (PermissionDenied)"#,
         r#"user "root": compact up to revision 2: ok"#,
@@ -97,6 +99,54 @@ async fn administration_and_failed_logins_are_logged_by_default() {
         r#"user "root": begin a restore: rejected (409 Conflict)"#,
     ];
     expect_lines(&cluster, 1, &expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_changes_are_logged_at_any_level() {
+    let cluster = Cluster::start(1, &["--log-level=error", "--enable-chaos"]);
+    cluster.leader().await;
+    let client = cluster.client(1);
+    let add = json!({"do": "add", "name": "shop", "from": "s", "to": "t"});
+    #[rustfmt::skip]
+    let requests = [
+        ("/v1/ranges/plan", add.clone(), 200),
+        ("/v1/ranges", add, 200),
+        ("/v1/cluster/transfer", json!({"to": 1}), 200),
+        ("/v3/maintenance/transfer-leadership", json!({"targetID": 1}), 200),
+        ("/v3/maintenance/alarm", json!({"action": "GET"}), 200),
+        ("/v3/maintenance/alarm", json!({"action": "ACTIVATE", "memberID": 1, "alarm": "NOSPACE"}), 200),
+        ("/v1/chaos", json!({"fault": "heal"}), 204),
+    ];
+    for (path, body, status) in requests {
+        assert_eq!(post(&client, path, body).await, status, "{path}");
+    }
+    assert_eq!(client.delete("/v1/alarms").await.status, 200);
+    assert_eq!(client.get("/v1/past").await.status, 200);
+    let expected = [
+        r#"anonymous: add range "shop" for the keys "s".."t": ok"#,
+        "anonymous: transfer the leadership to node 1: ok",
+        "anonymous: transfer the leadership to node 1: ok",
+        r#"anonymous: raise the alarm "NOSPACE": ok"#,
+        r#"anonymous: inject the fault "Heal": ok"#,
+        r#"anonymous: disarm the alarm "NOSPACE": ok"#,
+        "anonymous: download a recording: ok",
+    ];
+    expect_lines(&cluster, 1, &expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn json_line_has_fields() {
+    let cluster = Cluster::start(1, &["--log-format=json", "--audit-prefixes=shop/"]);
+    cluster.leader().await;
+    assert_eq!(
+        cluster.client(1).put("/v1/kv/shop/a", SECRET).await.status,
+        200
+    );
+    let log = wait_until(|| async { cluster.log(1) }, |log| log.contains("audit: ")).await;
+    let line = log.lines().find(|line| line.contains("audit: ")).unwrap();
+    let line: Value = serde_json::from_str(line).unwrap();
+    let fields = ["key", "revision", "result"].map(|name| line[name].clone());
+    assert_eq!(fields, [json!("shop/a"), json!(2), json!("ok")], "{line}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -165,8 +215,10 @@ async fn writes_are_logged_only_by_the_contacted_node() {
         r#"anonymous: delete the prefix "shop/" in range "shop": ok at revision N"#,
         "anonymous: download a backup: ok",
     ];
-    expect_lines(&cluster, node, &expected).await;
-    for other in (1..=4).filter(|other| *other != node) {
-        expect_lines(&cluster, other, &[]).await;
+    let added = [r#"anonymous: add range "shop" for the keys "s".."t": ok"#];
+    for id in 1..=4 {
+        let added = if id == 1 { &added[..] } else { &[] };
+        let writes = if id == node { &expected[..] } else { &[] };
+        expect_lines(&cluster, id, &[added, writes].concat()).await;
     }
 }

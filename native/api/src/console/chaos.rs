@@ -4,7 +4,9 @@
 //! `raftwerk play` can freeze processes. With `?everywhere=true` the node forwards a fault to the
 //! affected nodes, so that any node's web UI can inject faults into the whole cluster.
 
+use crate::auth::audit::Action;
 use crate::console::Console;
+use crate::http::audit::Audit;
 use crate::http::body;
 use crate::http::call::HttpCall;
 use crate::http::checks::proxy_headers;
@@ -32,6 +34,7 @@ use tokio::task::JoinSet;
 pub async fn chaos(
     State(main): State<Arc<GroupHandle>>,
     State(console): State<Arc<Console>>,
+    audit: Audit,
     request: Request<Body>,
 ) -> HttpResult {
     if !console.chaos {
@@ -40,6 +43,9 @@ pub async fn chaos(
     }
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let fault: Chaos = body::read(&call.body).map_err(|error| problems::bad_fault(&error))?;
+    if let Some(entry) = &audit {
+        entry.set_actions(vec![Action::fault(&fault)]);
+    }
     if call.parameters()?.strict_flag("everywhere")? {
         inject_everywhere(&main, &console, &fault, &call).await?;
     } else {

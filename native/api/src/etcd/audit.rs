@@ -3,6 +3,7 @@
 //! This works on encoded messages, so that it also covers a call that is proxied to a replica.
 
 use super::methods::{Group, first_request};
+use super::pb::alarm_request::AlarmAction;
 use super::proto::{v3electionpb as election, v3lockpb as lock};
 use super::{EtcdCall, auth, pb, requests};
 use crate::auth::audit::{Action, AuditLog, Entry, Outcome, quoted};
@@ -70,6 +71,18 @@ descriptions! {
     SNAPSHOT = |_, _: pb::SnapshotRequest| Action::backup();
     COMPACT = |_, request: pb::CompactionRequest| {
         Action::compact(Some(request.revision.try_into().ok()?))
+    };
+    ALARM = |_, request: pb::AlarmRequest| {
+        let verb = match AlarmAction::try_from(request.action).ok()? {
+            AlarmAction::Get => return None,
+            AlarmAction::Activate => "raise",
+            AlarmAction::Deactivate => "disarm",
+        };
+        let alarm = pb::AlarmType::try_from(request.alarm).ok()?;
+        Action::alarm(verb, &format!("{alarm:?}").to_uppercase())
+    };
+    MOVE_LEADER = |_, request: pb::MoveLeaderRequest| {
+        Action::transfer(Some(NodeId(request.target_id)))
     };
 
     ENABLE = |_, _: pb::AuthEnableRequest| Action::access(&Change::Enable(Secret::default()));

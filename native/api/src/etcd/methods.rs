@@ -141,12 +141,12 @@ methods! {
     "/etcdserverpb.Cluster/MemberUpdate"      "cluster/member/update"           Root   Read       Client Main     Plain   Always(UPDATE_MEMBER),  unary(cluster::update);
     "/etcdserverpb.Cluster/MemberPromote"     "cluster/member/promote"          Root   Read       Client Main     Plain   Always(PROMOTE_MEMBER), unary(cluster::promote);
     "/etcdserverpb.Maintenance/Status"        "maintenance/status"              Public Read       Client Replica  Plain   No,                     unary(maintenance::status);
-    "/etcdserverpb.Maintenance/Alarm"         "maintenance/alarm"               User   Read       Client Main     Plain   No,                     unary(maintenance::alarm);
+    "/etcdserverpb.Maintenance/Alarm"         "maintenance/alarm"               User   Read       Client Main     Plain   Always(ALARM),          unary(maintenance::alarm);
     "/etcdserverpb.Maintenance/Defragment"    "maintenance/defragment"          Root   Read       Client Selected Plain   No,                     unary(maintenance::defragment);
     "/etcdserverpb.Maintenance/Hash"          "maintenance/hash"                Root   Read       Client Replica  Plain   No,                     unary(maintenance::hash);
     "/etcdserverpb.Maintenance/HashKV"        "maintenance/hashkv"              Root   Read       Client Replica  Plain   No,                     unary(maintenance::hash_kv);
     "/etcdserverpb.Maintenance/Snapshot"      "maintenance/snapshot"            Root   Read       Client Selected Plain   Always(SNAPSHOT),       server_streaming(maintenance::snapshot);
-    "/etcdserverpb.Maintenance/MoveLeader"    "maintenance/transfer-leadership" Root   Read       Client Main     Plain   No,                     unary(maintenance::move_leader);
+    "/etcdserverpb.Maintenance/MoveLeader"    "maintenance/transfer-leadership" Root   Read       Client Main     Plain   Always(MOVE_LEADER),    unary(maintenance::move_leader);
     "/etcdserverpb.Auth/Authenticate"         "auth/authenticate"               Public Read       Client Main     Plain   No,                     unary(auth::authenticate);
     "/etcdserverpb.Auth/AuthEnable"           "auth/enable"                     Root   Read       Client Main     Plain   Always(ENABLE),         unary(auth::enable);
     "/etcdserverpb.Auth/AuthDisable"          "auth/disable"                    Root   Read       Client Main     Plain   Always(DISABLE),        unary(auth::disable);
@@ -492,4 +492,30 @@ fn decode_within<Q: Message + Default>(max_bytes: usize, request: Bytes) -> Resu
         return Err(Limit::RequestSize.reject(TOO_LARGE));
     }
     Q::decode(request).map_err(|error| Code::InvalidArgument.with_message(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_change_that_needs_root_is_audited() {
+        let for_root = METHODS
+            .iter()
+            .filter(|method| method.access == RequiredAccess::Root);
+        let omitted = for_root.filter(|method| !matches!(method.audit, Audit::Always(_)));
+        let names = Vec::from_iter(omitted.filter_map(|method| method.path.rsplit('/').next()));
+        // These change nothing.
+        assert_eq!(
+            names,
+            [
+                "LeaseLeases",
+                "Defragment",
+                "Hash",
+                "HashKV",
+                "UserList",
+                "RoleList"
+            ]
+        );
+    }
 }

@@ -79,11 +79,12 @@ fn outcome(status: u16) -> Outcome {
     }
 }
 
-/// Whether another node has passed the request on for its client. Nodes do that on only two of the
+/// Whether another node has passed the request on for its client. Nodes do that on only a few of the
 /// audited routes, so the headers hide no other request.
 fn is_logged_by_sender(route: Route, headers: &HeaderMap) -> bool {
     match route {
         Route::Backup => headers.contains_key(HEADER_FORWARDED),
+        Route::Recording => is_relayed(headers),
         _ => route.policy().node == NodeParameter::Proxy && is_relayed(headers),
     }
 }
@@ -113,6 +114,14 @@ pub(crate) fn actions(
         Route::ChangeAccess => Action::new("change users or roles"),
         Route::ChangeMembers => Action::new("change the members"),
         Route::RemoveMember => Action::new("remove a member"),
+        Route::ReserveId => Action::new("reserve a node ID"),
+        Route::Transfer => Action::transfer(None),
+        Route::ChangeRanges => Action::new("change the ranges"),
+        Route::Chaos => Action::new("inject a fault"),
+        Route::Recording => Action::new("download a recording"),
+        Route::DisarmAlarms => {
+            Action::alarm("disarm", query()?.text("alarm").ok()?.unwrap_or("NOSPACE"))
+        }
         Route::Compact => Action::compact(query()?.number("revision").ok()?),
         Route::Restore => match query()?.text("do").ok()?? {
             step @ ("begin" | "finish" | "abort") => Action::new(format!("{step} a restore")),

@@ -101,6 +101,7 @@ fn respond<T: Serialize>(done: Served<T>) -> Response<Body> {
 pub async fn transfer(
     State(groups): State<Arc<GroupRouter>>,
     State(ranges): State<Arc<Ranges>>,
+    audit: Audit,
     request: Request<Body>,
 ) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
@@ -113,6 +114,9 @@ pub async fn transfer(
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
         ApiError::new(ErrorKind::BadTransfer, detail)
     })?;
+    if let Some(entry) = &audit {
+        entry.set_actions(vec![Action::transfer(to)]);
+    }
     let (_, transferred) = groups.request(&call, &Transfer(&ranges, to)).await?;
     Ok(respond(transferred))
 }

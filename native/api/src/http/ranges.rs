@@ -1,8 +1,10 @@
 //! `/v1/ranges`: reads and changes the range map.
 
+use super::audit::Audit;
 use super::body;
 use super::call::HttpCall;
 use super::response::HttpResult;
+use crate::auth::audit::Action;
 use crate::encoding::json::json;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::ranges::{ChangeRanges, PlanChange, Ranges};
@@ -46,11 +48,19 @@ pub async fn preview(State(ranges): State<Arc<Ranges>>, request: Request<Body>) 
 }
 
 /// `POST /v1/ranges`.
-pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> HttpResult {
+pub async fn change(
+    State(ranges): State<Arc<Ranges>>,
+    audit: Audit,
+    request: Request<Body>,
+) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let change = parse(&call)?;
+    if let Some(entry) = &audit {
+        entry.set_actions(vec![Action::ranges(&change)]);
+    }
     let (_, view) = ranges
         .groups
-        .request(&call, &ChangeRanges(&ranges, parse(&call)?))
+        .request(&call, &ChangeRanges(&ranges, change))
         .await?;
     Ok(json(StatusCode::OK, &view))
 }

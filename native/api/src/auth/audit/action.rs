@@ -4,6 +4,9 @@ use super::AuditLog;
 use raftwerk_kv::{Keys, Operation, Transaction};
 use raftwerk_node::access::Change;
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::observe::Chaos;
+use raftwerk_wire::ranges::RangeChange;
 
 /// A longer name or key is cut.
 const QUOTED_CHARS: usize = 512;
@@ -48,6 +51,47 @@ impl Action {
     /// The node does not know the lease's keys, so any of them may have an audited prefix.
     pub fn revoke_lease(lease: i64) -> Action {
         Action::write(format!("revoke lease {lease}"))
+    }
+
+    pub fn transfer(to: Option<NodeId>) -> Action {
+        Action::new(match to {
+            Some(node) => format!("transfer the leadership to node {node}"),
+            None => "transfer the leadership".to_string(),
+        })
+    }
+
+    pub fn alarm(verb: &str, alarm: &str) -> Action {
+        Action::new(format!("{verb} the alarm {}", quoted(alarm)))
+    }
+
+    pub fn ranges(change: &RangeChange) -> Action {
+        Action::new(match change {
+            RangeChange::Add { name, from, to } => {
+                format!(
+                    "add range {} for the keys {}..{}",
+                    quoted(name),
+                    quoted(from),
+                    quoted(to)
+                )
+            }
+            RangeChange::Move { name, from, to } => {
+                format!("move range {} from node {from} to node {to}", quoted(name))
+            }
+            RangeChange::Drain { node } => format!("drain node {node}"),
+            RangeChange::Undrain { node } => format!("undrain node {node}"),
+            RangeChange::Split { name, new, .. } => {
+                format!("split range {} off range {}", quoted(new), quoted(name))
+            }
+            RangeChange::Merge { name, into } => {
+                format!("merge range {} into range {}", quoted(name), quoted(into))
+            }
+            RangeChange::Remove { name } => format!("remove range {}", quoted(name)),
+            RangeChange::Abort {} => "abort the key migration".to_string(),
+        })
+    }
+
+    pub fn fault(fault: &Chaos) -> Action {
+        Action::new(format!("inject the fault {}", quoted(format!("{fault:?}"))))
     }
 
     pub fn access(change: &Change) -> Action {
