@@ -1,5 +1,5 @@
 //! Passwords and tokens. `service::users` identifies callers with them.
 
-pub(crate) mod audit;
+pub mod audit;
 pub(crate) mod lease_token;
 pub mod login;

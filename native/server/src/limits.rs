@@ -35,6 +35,9 @@ pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The capacity of the log line queue. Further lines are counted and dropped.
 pub const LOG_LINES: usize = 1_024;
 
+/// The queue's further room for the audit lines of administrators' changes.
+pub const LOG_RESERVED_LINES: usize = 4_096;
+
 /// Longer log messages are truncated.
 pub const LOG_LINE_CHARS: usize = 4_096;
 

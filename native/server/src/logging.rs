@@ -2,13 +2,15 @@
 //!
 //! An event's span identifies its node, so several nodes can share a process. Logging never blocks,
 //! because a full pipe or slow terminal must not stall the event loop. A dedicated thread writes
-//! the lines. If its queue is full, lines are dropped and their count is logged.
+//! the lines. If its queue is full, lines are dropped and their count is logged. Part of the
+//! queue is reserved for the audit lines of administrators' changes.
 
 mod line;
 
-use crate::limits::{LOG_FLUSH_TIMEOUT, LOG_LINES};
+use crate::limits::{LOG_FLUSH_TIMEOUT, LOG_LINES, LOG_RESERVED_LINES};
 use clap::{Args, ValueEnum};
 use line::{Line, LogSource};
+use raftwerk_api::auth::audit;
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::io::Write;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -24,7 +26,7 @@ use tracing_subscriber::registry::Registry;
 /// Logging flags.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct LogOptions {
-    /// Minimum severity to log.
+    /// Minimum severity to log. Audit lines are always logged.
     #[arg(long, value_name = "LEVEL", default_value = "info")]
     log_level: LogLevel,
     /// Log format: plain text, or one JSON object per line.
@@ -109,13 +111,16 @@ fn subscriber(
     options: LogOptions,
     mut out: impl Write + Send + 'static,
 ) -> (impl Subscriber + Send + Sync, Arc<Backlog>) {
-    let (lines, queue) = sync_channel::<Line>(LOG_LINES);
+    let (lines, queue) = sync_channel::<Line>(LOG_LINES + LOG_RESERVED_LINES);
     let backlog = Arc::new(Backlog::default());
     let writer_backlog = Arc::clone(&backlog);
     let write_lines = move || {
-        // Nothing can be done about a closed standard error.
-        let mut write =
-            |line: Line| drop(out.write_all(line.format(options.log_format).as_bytes()));
+        let mut write = |line: Line| {
+            let written = out.write_all(line.format(options.log_format).as_bytes());
+            if written.is_err() && line.is_audit() {
+                audit::record_lost_line();
+            }
+        };
         for line in queue {
             write(line);
             let dropped = writer_backlog.dropped.swap(0, SeqCst);
@@ -137,7 +142,9 @@ fn subscriber(
         backlog: Arc::clone(&backlog),
     };
     // Ignore library events: they name no node, and may contain client data.
-    let ours = Targets::new().with_target("raftwerk", level);
+    let ours = Targets::new()
+        .with_target("raftwerk", level)
+        .with_target(audit::TARGET, Level::INFO);
     (Registry::default().with(queue).with(ours), backlog)
 }
 
@@ -160,8 +167,13 @@ impl Layer<Registry> for Queue {
         let span = context.event_span(event);
         let source = span.and_then(|span| span.extensions().get::<LogSource>().cloned());
         let line = Line::from_event(event, source.unwrap_or_default());
-        self.backlog.queued.fetch_add(1, SeqCst);
-        if self.lines.try_send(line).is_err() {
+        let is_audit = line.is_audit();
+        let queued = self.backlog.queued.fetch_add(1, SeqCst);
+        let has_room = queued < LOG_LINES as u64 || line.is_reserved;
+        if !has_room || self.lines.try_send(line).is_err() {
+            if is_audit {
+                audit::record_lost_line();
+            }
             self.backlog.dropped.fetch_add(1, SeqCst);
             self.backlog.queued.fetch_sub(1, SeqCst);
         }

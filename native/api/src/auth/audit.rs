@@ -12,26 +12,46 @@
 //! A line never includes a value, a password or an error's text, which may quote the request.
 
 mod action;
+mod logins;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use action::{Action, quoted};
+pub(crate) use logins::Logins;
 
 use parking_lot::Mutex;
 use raftwerk_kv::Keys;
 use raftwerk_net::rejections::RejectionLog;
 use raftwerk_net::tls::Remote;
-use raftwerk_node::access::{Access, Caller};
+use raftwerk_node::access::Caller;
+use serde::Serialize;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
-use tracing::{info, warn};
+use tracing::info;
+
+/// The `tracing` target of audit lines, which no log level filters.
+///
+/// Besides its message, an event has `fields`, the text of a JSON object. If it has `reserved = true`,
+/// it is an administrator's change, for which the log keeps room.
+pub const TARGET: &str = "raftwerk_audit";
+
+/// The audit lines that could not be written. Process-wide, like the log.
+static LOST_LINES: AtomicU64 = AtomicU64::new(0);
+
+/// Counts an audit line that could not be written.
+pub fn record_lost_line() {
+    LOST_LINES.fetch_add(1, Relaxed);
+}
+
+/// The audit lines that this process has lost.
+pub fn lost_lines() -> u64 {
+    LOST_LINES.load(Relaxed)
+}
 
 /// A transaction continues on another line after this many bytes, because the log cuts long lines.
 const ACTIONS_BYTES: usize = 2_000;
-
-/// The name with which the console's sign-out page replaces the browser's cached password.
-const SIGNED_OUT: &str = "(signed out)";
 
 /// A node's audit log.
 #[derive(Default)]
@@ -39,7 +59,9 @@ pub(crate) struct AuditLog {
     /// `--audit-prefixes`.
     prefixes: Vec<Keys>,
     /// A rejected request changes nothing, so a client can repeat it at any rate.
-    rejections: Mutex<RejectionLog>,
+    rejected_writes: Mutex<RejectionLog>,
+    /// The same for administration. It is separate, so that rejected writes cannot use it up.
+    rejected_changes: Mutex<RejectionLog>,
 }
 
 impl AuditLog {
@@ -47,7 +69,7 @@ impl AuditLog {
         let keys = |prefix: &String| Keys::prefix(prefix.trim().as_bytes());
         AuditLog {
             prefixes: prefixes.iter().map(keys).collect(),
-            rejections: Mutex::default(),
+            ..AuditLog::default()
         }
     }
 
@@ -74,6 +96,10 @@ impl AuditLog {
         Entry {
             log: Arc::clone(self),
             name,
+            user: match caller {
+                Caller::User(name, _) if !remote.is_node => Some(name.clone()),
+                _ => None,
+            },
             address: remote.address,
             state: Mutex::new(State {
                 actions,
@@ -98,6 +124,7 @@ pub(crate) enum Outcome {
 pub(crate) struct Entry {
     log: Arc<AuditLog>,
     name: String,
+    user: Option<String>,
     address: SocketAddr,
     state: Mutex<State>,
 }
@@ -107,7 +134,7 @@ struct State {
     actions: Vec<Action>,
     outcome: Outcome,
     revision: Option<u64>,
-    range: Option<String>,
+    range: Option<Vec<u8>>,
 }
 
 impl Entry {
@@ -132,34 +159,58 @@ impl Entry {
 
     /// Names the range that served the request. Each range counts its own revisions.
     pub fn set_range(&self, name: &[u8]) {
-        self.state.lock().range = Some(quoted(name));
+        self.state.lock().range = Some(name.to_vec());
     }
 
     /// Takes the lines to log.
-    fn take_lines(&mut self) -> Vec<String> {
+    fn take_lines(&mut self) -> Vec<Line> {
         let state = std::mem::take(self.state.get_mut());
         let has_writes = state.actions.iter().any(|action| action.is_write);
-        let result = match (&state.outcome, state.revision) {
-            (Outcome::Unknown, _) => "outcome unknown".to_string(),
-            (Outcome::Done, Some(revision)) if has_writes => format!("ok at revision {revision}"),
-            (Outcome::Done, _) => "ok".to_string(),
-            (Outcome::Rejected(status), _) => format!("rejected ({status})"),
+        let revision = state
+            .revision
+            .filter(|_| has_writes && matches!(state.outcome, Outcome::Done));
+        let (result, ending) = match (&state.outcome, revision) {
+            (Outcome::Unknown, _) => ("unknown", "outcome unknown".to_string()),
+            (Outcome::Done, Some(revision)) => ("ok", format!("ok at revision {revision}")),
+            (Outcome::Done, None) => ("ok", "ok".to_string()),
+            (Outcome::Rejected(status), _) => ("rejected", format!("rejected ({status})")),
         };
-        let range = state.range.map(|name| format!(" in range {name}"));
-        let range = range.unwrap_or_default();
-        let Entry { name, address, .. } = &*self;
+        let is_rejected = matches!(state.outcome, Outcome::Rejected(_));
+        let range = state.range.as_deref();
+        let place = range.map_or_default(|name| format!(" in range {}", quoted(name)));
+        let Entry {
+            log, name, address, ..
+        } = &*self;
+        let rejections = if has_writes {
+            &log.rejected_writes
+        } else {
+            &log.rejected_changes
+        };
         let mut lines = Vec::new();
-        for actions in join(state.actions) {
-            let mut line = format!("audit: {name} at {address}: {actions}{range}: {result}");
-            if matches!(state.outcome, Outcome::Rejected(_)) {
+        for (actions, mut keys) in join(state.actions) {
+            let mut message = format!("audit: {name} at {address}: {actions}{place}: {ending}");
+            if is_rejected {
                 // The client's port is left out, because each attempt may have another.
-                let attempt = format!("{name} {actions} {result}");
-                let Some(note) = admit(&self.log.rejections, address.ip(), &attempt) else {
+                let attempt = format!("{name} {actions} {ending}");
+                let Some(note) = admit(rejections, address.ip(), &attempt) else {
                     continue;
                 };
-                line.push_str(&note);
+                message.push_str(&note);
             }
-            lines.push(line);
+            let fields = Fields {
+                user: self.user.as_deref(),
+                address: address.ip(),
+                key: if keys.len() == 1 { keys.pop() } else { None },
+                keys,
+                range: range.map(action::field),
+                revision,
+                result,
+            };
+            lines.push(Line {
+                message,
+                fields: fields.json(),
+                is_reserved: !has_writes && !is_rejected,
+            });
         }
         lines
     }
@@ -167,19 +218,56 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        for line in self.take_lines() {
-            info!("{line}");
-        }
+        self.take_lines().iter().for_each(Line::log);
     }
 }
 
-/// Joins actions into lists that each fit on a line.
-fn join(actions: Vec<Action>) -> Vec<String> {
-    let mut lists = Vec::<String>::new();
-    for Action { text, .. } in actions {
+/// An event for [`TARGET`].
+struct Line {
+    message: String,
+    fields: String,
+    is_reserved: bool,
+}
+
+impl Line {
+    fn log(&self) {
+        info!(target: TARGET, fields = self.fields, reserved = self.is_reserved, "{}", self.message);
+    }
+}
+
+/// What a JSON log shows besides the message.
+#[derive(Serialize)]
+struct Fields<'a> {
+    user: Option<&'a str>,
+    address: IpAddr,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
+    /// Replaces `key` if the line has several.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    keys: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    range: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<u64>,
+    result: &'static str,
+}
+
+impl Fields<'_> {
+    fn json(&self) -> String {
+        serde_json::to_string(self).expect("strings and numbers always serialize")
+    }
+}
+
+/// Joins actions into lists that each fit on a line. Each comes with its keys.
+fn join(actions: Vec<Action>) -> Vec<(String, Vec<String>)> {
+    let mut lists = Vec::<(String, Vec<String>)>::new();
+    for Action { text, key, .. } in actions {
         match lists.last_mut() {
-            Some(list) if list.len() < ACTIONS_BYTES => list.extend([", ", &text]),
-            _ => lists.push(text),
+            Some((list, keys)) if list.len() < ACTIONS_BYTES => {
+                list.extend([", ", &text]);
+                keys.extend(key);
+            }
+            _ => lists.push((text, Vec::from_iter(key))),
         }
     }
     lists
@@ -191,27 +279,4 @@ fn admit(log: &Mutex<RejectionLog>, from: IpAddr, attempt: &str) -> Option<Strin
         0 => String::new(),
         skipped => format!("; earlier attempts not logged: {skipped}"),
     })
-}
-
-/// Logs failed logins at a bounded rate.
-#[derive(Default)]
-pub(crate) struct FailedLogins(Mutex<RejectionLog>);
-
-impl FailedLogins {
-    pub fn record(&self, access: &Access, name: &str, from: IpAddr) {
-        if let Some(line) = self.line(access, name, from) {
-            warn!("{line}");
-        }
-    }
-
-    fn line(&self, access: &Access, name: &str, from: IpAddr) -> Option<String> {
-        let name = match name {
-            _ if access.users.contains_key(name) => format!("user {}", quoted(name)),
-            SIGNED_OUT => return None,
-            // People type their password into the name field.
-            _ => "an unknown user".to_string(),
-        };
-        let note = admit(&self.0, from, &name)?;
-        Some(format!("audit: {name} at {from}: log in: failed{note}"))
-    }
 }

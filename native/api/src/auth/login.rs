@@ -15,7 +15,7 @@ pub mod supervisor;
 #[cfg(test)]
 mod tests;
 
-use crate::auth::audit::FailedLogins;
+use crate::auth::audit::Logins;
 use crate::auth::lease_token::LeaseToken;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::Mutex;
@@ -127,7 +127,7 @@ pub(crate) struct Authenticator {
     /// real password was set. After a password change, the old entries no longer match. Each has
     /// the time of its latest attempt.
     rejected: Mutex<BTreeMap<(String, u64), u128>>,
-    failures: FailedLogins,
+    audit: Logins,
 }
 
 impl Authenticator {
@@ -138,11 +138,11 @@ impl Authenticator {
             token_seconds: token_seconds.unwrap_or(TOKEN_SECONDS),
             accepted: Mutex::default(),
             rejected: Mutex::default(),
-            failures: FailedLogins::default(),
+            audit: Logins::default(),
         }
     }
 
-    /// Identifies a caller, and logs a failed login. Credentials are ignored while authentication
+    /// Identifies a caller, and logs a first or failed login. Credentials are ignored while authentication
     /// is disabled.
     ///
     /// # Errors
@@ -156,15 +156,19 @@ impl Authenticator {
             Credentials::Password(name, plaintext, from) if access.enabled => {
                 let checked = self.check_password(access, name.clone(), plaintext, from);
                 let result = Box::pin(checked).await;
-                if let (Err(AccessError::BadPassword), Some(from)) = (&result, from) {
-                    self.failures.record(access, &name, from);
+                match (&result, from) {
+                    (Ok(caller), _) => self.audit.record_success(access, caller, from),
+                    (Err(AccessError::BadPassword), Some(from)) => {
+                        self.audit.record_failure(access, &name, from)
+                    }
+                    (Err(_), _) => {}
                 }
                 result
             }
             Credentials::Certificate(ref name, Some(from))
                 if access.enabled && !access.users.contains_key(name) =>
             {
-                self.failures.record(access, name, from);
+                self.audit.record_failure(access, name, from);
                 self.recognize(access, credentials)
             }
             credentials => self.recognize(access, credentials),
@@ -177,19 +181,22 @@ impl Authenticator {
         access: &Access,
         credentials: Credentials,
     ) -> Result<Caller, AccessError> {
+        let record = |caller: &Caller, from| self.audit.record_success(access, caller, from);
         match credentials {
             _ if !access.enabled => Ok(Caller::Anonymous),
             Credentials::None => Err(AccessError::Anonymous),
-            Credentials::Certificate(name, _) => {
+            Credentials::Certificate(name, from) => {
                 let unknown = || {
                     AccessError::Denied(format!("the certificate's user {name:?} does not exist"))
                 };
                 let user = access.users.get(&name).ok_or_else(unknown)?;
-                Ok(Caller::User(name, user.since))
+                Ok(Caller::User(name, user.since)).inspect(|caller| record(caller, from))
             }
             Credentials::Token(token) => self.check_token(access, &token),
-            Credentials::Password(name, plaintext, _) => self
+            // The password may have been cached for a client at another address.
+            Credentials::Password(name, plaintext, from) => self
                 .cache_lookup(access, &password_key(access, &name, &plaintext))
+                .inspect(|caller| record(caller, from))
                 .ok_or(AccessError::BadPassword),
         }
     }

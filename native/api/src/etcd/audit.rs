@@ -146,8 +146,12 @@ fn members(change: MemberChange) -> Action {
 /// The key is not known yet, because the call may have to grant its own lease.
 fn enqueue(log: &AuditLog, name: &[u8]) -> Option<Action> {
     let queue = [name, b"/"].concat();
-    log.covers(&Keys::prefix(&queue))
-        .then(|| Action::write(format!("put a lock key below {}", quoted(&queue))))
+    log.covers(&Keys::prefix(&queue)).then(|| {
+        Action::write(
+            format!("put a lock key below {}", quoted(&queue)),
+            Some(&queue),
+        )
+    })
 }
 
 /// Runs a call that has a single request, and logs it. `admitted` is the result of its

@@ -108,7 +108,9 @@ pub(crate) fn credentials(
             remote.common_name.as_deref()
         }
     });
-    let from = remote.map(|remote| remote.address.ip());
+    // A joining node is no login of the user `root`.
+    let client = remote.filter(|remote| !remote.is_node || header.is_some());
+    let from = client.map(|remote| remote.address.ip());
     Credentials::new(header.map(HeaderValue::as_bytes), name, from)
 }
 

@@ -7,6 +7,7 @@ mod settling;
 
 pub use disk_probe::{refresh_disk, watch_disk};
 
+use crate::auth::audit;
 use crate::monitor::tasks::{self, TASK_FAILED};
 use crate::service::divergence::{self, REPLICA_DIVERGED};
 use crate::service::group::GroupHandle;
@@ -37,13 +38,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub const DNS_RECORD_INVALID: &str = "dns_record_invalid";
 pub const MEMORY_HIGH: &str = "memory_high";
+const AUDIT_LINES_LOST: &str = "audit_lines_lost";
 const CERTIFICATE_REJECTED: &str = "certificate_rejected";
 const NOT_READY: &str = "not_ready";
 
 /// These are logged immediately, and in more detail, by the code that detects them.
 #[rustfmt::skip]
-const LOGGED_AT_SOURCE: [&str; 11] = [
-    "backup_failing", "certificate_expiring", CERTIFICATE_REJECTED, "disk_full",
+const LOGGED_AT_SOURCE: [&str; 12] = [
+    AUDIT_LINES_LOST, "backup_failing", "certificate_expiring", CERTIFICATE_REJECTED, "disk_full",
     "log_damaged", "memory_full", "no_leader", "not_participating", PEER_CONFLICT, PEER_UNREACHABLE,
     "range_no_leader",
 ];
@@ -212,6 +214,16 @@ fn other_problems(main: &GroupHandle) -> Vec<HealthProblem> {
     problems.extend(node.findings());
     problems.extend(divergence::problems(node));
     problems.extend(tasks::problem().map(|problem| problem.on(node.id)));
+    if let lost @ 1.. = audit::lost_lines() {
+        let message = format!("it has lost {lost} audit lines since it started");
+        let remedy = "Make sure that its standard error is read promptly, or narrow --audit-prefixes. \
+                      A restart clears this warning.";
+        problems.push(
+            Warning
+                .problem(AUDIT_LINES_LOST, &message, remedy)
+                .on(node.id),
+        );
+    }
     if let Some(err) = node.peers.client.certificates().and_then(Tls::reload_error) {
         let message = format!("it rejected its changed certificate files: {err}");
         let remedy = "It still uses the previous ones. Correct the files before you restart it.";

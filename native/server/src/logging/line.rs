@@ -47,21 +47,49 @@ pub struct Line {
     #[serde(flatten)]
     source: LogSource,
     message: String,
+    /// The fields of an audit line, as a JSON object.
+    #[serde(skip)]
+    fields: String,
+    /// Whether it may use the reserved part of the queue.
+    #[serde(skip)]
+    pub is_reserved: bool,
+}
+
+impl Visit for Line {
+    fn record_str(&mut self, field: &Field, text: &str) {
+        match field.name() {
+            "fields" => self.fields = text.to_string(),
+            _ => self.record_debug(field, &text),
+        }
+    }
+
+    fn record_bool(&mut self, field: &Field, value: bool) {
+        match field.name() {
+            "reserved" => self.is_reserved = value,
+            _ => self.record_debug(field, &value),
+        }
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        let _ = match field.name() {
+            "message" => write!(self.message, "{value:?}"),
+            name => write!(self.message, " {name}={value:?}"),
+        };
+    }
 }
 
 impl Line {
     pub fn from_event(event: &Event<'_>, source: LogSource) -> Line {
-        let mut message = String::new();
-        event.record(&mut |field: &Field, value: &dyn Debug| {
-            let _ = match field.name() {
-                "message" => write!(message, "{value:?}"),
-                name => write!(message, " {name}={value:?}"),
-            };
-        });
-        if let Some((end, _)) = message.char_indices().nth(LOG_LINE_CHARS) {
-            message = format!("{}...", &message[..end]);
+        let mut line = Line::new(*event.metadata().level(), source, String::new());
+        event.record(&mut line);
+        if let Some((end, _)) = line.message.char_indices().nth(LOG_LINE_CHARS) {
+            line.message.replace_range(end.., "...");
         }
-        Line::new(*event.metadata().level(), source, message)
+        line
+    }
+
+    pub fn is_audit(&self) -> bool {
+        !self.fields.is_empty()
     }
 
     pub(crate) fn dropped_lines(lines: u64) -> Line {
@@ -84,6 +112,8 @@ impl Line {
             level,
             source,
             message,
+            fields: String::new(),
+            is_reserved: false,
         }
     }
 
@@ -93,7 +123,14 @@ impl Line {
         let line = match format {
             LogFormat::Text => escaped(&self.text()),
             LogFormat::Json => {
-                serde_json::to_string(self).expect("strings and numbers always serialize")
+                let mut json =
+                    serde_json::to_string(self).expect("strings and numbers always serialize");
+                // Join the two objects.
+                if let Some(fields) = self.fields.strip_prefix('{') {
+                    json.pop();
+                    json.extend([",", fields]);
+                }
+                json
             }
         };
         line + "\n"

@@ -98,9 +98,23 @@ fn blocked_output_drops_and_counts_lines() {
     let (kept, notes): (Vec<&str>, Vec<&str>) = without_times(&lines)
         .into_iter()
         .partition(|line| *line == "a line");
-    // The queue holds `LOG_LINES` lines, and the blocked writer thread holds one more.
-    assert!(kept.len() <= LOG_LINES + 1);
+    assert_eq!(kept.len(), LOG_LINES);
     let lost = 3 * LOG_LINES - kept.len();
     let note = format!("WARNING: {lost} log lines were lost: the output is too slow");
     assert_eq!(notes, [note]);
+}
+
+#[test]
+fn flood_of_audited_writes_leaves_room_for_a_change_and_counts_as_a_loss() {
+    let fields = r#"{"user":"ada"}"#;
+    let lines = logged(LogLevel::Error, LogFormat::Json, |out| {
+        let _blocked = out.0.lock().unwrap();
+        for _ in 0..LOG_LINES + LOG_RESERVED_LINES + 1 {
+            info!(target: audit::TARGET, fields, reserved = false, "put");
+        }
+        info!(target: audit::TARGET, fields, reserved = true, "add user");
+    });
+    let last: serde_json::Value = serde_json::from_str(lines.last().unwrap()).unwrap();
+    assert_eq!([&last["message"], &last["user"]], ["add user", "ada"]);
+    assert_eq!(audit::lost_lines(), LOG_RESERVED_LINES as u64 + 1);
 }

@@ -16,6 +16,8 @@ pub(crate) struct Action {
     pub(super) text: String,
     /// Whether it changes keys, so that its result has a revision.
     pub(super) is_write: bool,
+    /// The key that it writes, or the start of the keys.
+    pub(super) key: Option<String>,
     /// In a transaction, the result of the condition under which it is executed.
     pub(super) branch: Option<bool>,
 }
@@ -26,13 +28,15 @@ impl Action {
         Action {
             text: text.into(),
             is_write: false,
+            key: None,
             branch: None,
         }
     }
 
-    pub fn write(text: String) -> Action {
+    pub fn write(text: String, key: Option<&[u8]>) -> Action {
         Action {
             is_write: true,
+            key: key.map(field),
             ..Action::new(text)
         }
     }
@@ -50,7 +54,7 @@ impl Action {
 
     /// The node does not know the lease's keys, so any of them may have an audited prefix.
     pub fn revoke_lease(lease: i64) -> Action {
-        Action::write(format!("revoke lease {lease}"))
+        Action::write(format!("revoke lease {lease}"), None)
     }
 
     pub fn transfer(to: Option<NodeId>) -> Action {
@@ -137,12 +141,13 @@ impl Action {
 impl AuditLog {
     pub fn put(&self, key: &[u8]) -> Option<Action> {
         self.covers(&Keys::One(key.into()))
-            .then(|| Action::write(format!("put {}", quoted(key))))
+            .then(|| Action::write(format!("put {}", quoted(key)), Some(key)))
     }
 
     pub fn delete(&self, keys: &Keys) -> Option<Action> {
+        let (Keys::One(start) | Keys::From(start) | Keys::Between(start, _)) = keys;
         self.covers(keys)
-            .then(|| Action::write(format!("delete {}", describe(keys))))
+            .then(|| Action::write(format!("delete {}", describe(keys)), Some(&start[..])))
     }
 
     pub fn transaction(&self, transaction: &Transaction) -> Vec<Action> {
@@ -171,7 +176,10 @@ impl AuditLog {
                     None
                 }
             };
-            actions.extend(write.map(|write| Action::write(write.text + note)));
+            actions.extend(write.map(|write| Action {
+                text: write.text + note,
+                ..write
+            }));
         }
     }
 }
@@ -197,6 +205,14 @@ fn describe(keys: &Keys) -> String {
             format!("the keys {}..{}", quoted(&first[..]), quoted(&end[..]))
         }
     }
+}
+
+/// A client's text as the value of a JSON field.
+pub(super) fn field(text: &[u8]) -> String {
+    String::from_utf8_lossy(text)
+        .chars()
+        .take(QUOTED_CHARS)
+        .collect()
 }
 
 /// Quotes a client's text, so that it cannot pose as another part of the line.

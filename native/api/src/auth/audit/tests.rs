@@ -2,7 +2,6 @@
 
 use super::*;
 use raftwerk_kv::{Operation, Put, Transaction};
-use raftwerk_node::access::Change;
 
 const CLIENT: &str = r#"audit: user "ada" at 192.0.2.1:5000: "#;
 
@@ -23,7 +22,7 @@ fn open(log: &Arc<AuditLog>, actions: Vec<Action>) -> Entry {
 
 /// The entry's lines, without the part that names the client.
 fn lines(mut entry: Entry) -> Vec<String> {
-    let without_client = |line: &String| line.strip_prefix(CLIENT).unwrap().to_string();
+    let without_client = |line: &Line| line.message.strip_prefix(CLIENT).unwrap().to_string();
     entry.take_lines().iter().map(without_client).collect()
 }
 
@@ -115,20 +114,44 @@ fn only_rejections_are_rate_limited() {
 }
 
 #[test]
-fn failed_login_names_only_a_user_that_exists() {
-    let mut access = Access::default();
-    access.change(Change::AddUser("ada".into(), None)).unwrap();
-    let failures = FailedLogins::default();
-    let line = |name| failures.line(&access, name, [192, 0, 2, 1].into());
-    assert_eq!(line(SIGNED_OUT), None);
-    assert_eq!(
-        line("hunter2").unwrap(),
-        "audit: an unknown user at 192.0.2.1: log in: failed"
-    );
-    assert_eq!(line("hunter3"), None);
-    assert_eq!(
-        line("ada").unwrap(),
-        r#"audit: user "ada" at 192.0.2.1: log in: failed; earlier attempts not logged: 1"#
-    );
-    assert_eq!(line("ada"), None);
+fn rejected_writes_hide_no_rejected_change() {
+    let log = shop_log();
+    let reject = |action| {
+        let entry = open(&log, vec![action]);
+        entry.set_outcome(Outcome::Rejected("403".into()));
+        lines(entry).len()
+    };
+    (0..100).for_each(|lease| _ = reject(Action::revoke_lease(lease)));
+    assert_eq!(reject(Action::backup()), 1);
+}
+
+#[test]
+fn fields_name_the_user_keys_revision_and_result() {
+    let log = shop_log();
+    let line = |actions| {
+        let mut entry = open(&log, actions);
+        entry.set_revision(7);
+        entry.set_outcome(Outcome::Done);
+        let line = entry.take_lines().remove(0);
+        let fields = line
+            .fields
+            .replace(r#"{"user":"ada","address":"192.0.2.1","#, "");
+        (fields, line.is_reserved)
+    };
+    let put = |key: &str| log.put(key.as_bytes()).unwrap();
+    for (actions, fields, is_reserved) in [
+        (
+            vec![put("shop/a")],
+            r#""key":"shop/a","revision":7,"result":"ok"}"#,
+            false,
+        ),
+        (
+            vec![put("shop/a"), put("shop/b")],
+            r#""keys":["shop/a","shop/b"],"revision":7,"result":"ok"}"#,
+            false,
+        ),
+        (vec![Action::backup()], r#""result":"ok"}"#, true),
+    ] {
+        assert_eq!(line(actions), (fields.to_string(), is_reserved));
+    }
 }
