@@ -15,6 +15,7 @@ use raftwerk_net::guard::Guard;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::{InvalidName, check_name};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -89,6 +90,18 @@ pub struct ApiOptions {
 }
 
 impl ApiOptions {
+    /// Describes `--audit-prefixes` for comparison between nodes. It omits the prefixes, because any
+    /// user may read a mismatch.
+    #[must_use]
+    pub fn audit_summary(&self) -> String {
+        let prefixes = BTreeSet::from_iter(self.audit_prefixes.iter().map(|prefix| prefix.trim()));
+        if prefixes.is_empty() {
+            return "no --audit-prefixes".to_string();
+        }
+        let checksum = crc32c::crc32c(Vec::from_iter(prefixes).join(",").as_bytes());
+        format!("--audit-prefixes with the checksum {checksum:08x}")
+    }
+
     /// The interval between progress notifications. A client resumes from its last notification, so
     /// that revision must still be in the history.
     pub(crate) fn watch_progress(&self) -> Duration {

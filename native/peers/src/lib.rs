@@ -70,7 +70,7 @@ mod tasks;
 mod transit;
 mod writer;
 
-pub use cluster_flags::flags;
+pub use cluster_flags::{Flags, flags};
 pub use level::PeerLevels;
 pub use link_history::LinkChange;
 pub use links::{Links, TooManyPeers};
@@ -152,7 +152,7 @@ pub struct PeersConfig {
     /// Addresses that a previous run learned, for members that have moved.
     pub moved: BTreeMap<NodeId, PeerUrl>,
     /// This node's [`flags`] that must match on all nodes.
-    pub flags: String,
+    pub flags: Flags,
     /// Persistent peer metadata.
     pub records: PeerRecords,
     /// Receives the messages of peers.

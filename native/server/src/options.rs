@@ -230,7 +230,11 @@ impl NodeOptions {
         errors.extend(self.value_errors());
         if errors.is_empty() {
             let config = self.config(PLACEHOLDER_SEED);
-            Ok(ValidOptions { config, urls })
+            Ok(ValidOptions {
+                flags: raftwerk_peers::flags(&config, self.api.audit_summary()),
+                config,
+                urls,
+            })
         } else {
             Err(errors)
         }
@@ -458,6 +462,8 @@ pub struct ValidOptions {
     pub config: Config,
     /// The URL of each member, including this node.
     pub urls: BTreeMap<NodeId, PeerUrl>,
+    /// The flags that must match on all nodes.
+    pub flags: raftwerk_peers::Flags,
 }
 
 #[cfg(test)]

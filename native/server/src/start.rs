@@ -319,7 +319,7 @@ impl SharedState {
             timing: checked.config.timing,
             urls,
             moved,
-            flags: raftwerk_peers::flags(&checked.config),
+            flags: checked.flags.clone(),
             records,
             client: self.client.clone(),
             inbox: Arc::clone(&self.inbox),

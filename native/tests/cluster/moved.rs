@@ -97,3 +97,23 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
         assert_eq!(member(&status, 3).last_error, None);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_without_the_audit_prefixes_is_reported() {
+    let mut cluster = Cluster::new(3);
+    for (id, prefixes) in [(1, &["a/", "b/"][..]), (2, &["b/", " a/"]), (3, &[])] {
+        let mut options = cluster.options(id);
+        options.api.audit_prefixes = prefixes.iter().map(ToString::to_string).collect();
+        cluster.start_with(options);
+    }
+    let reports_only_node_3 = |status: &Status| {
+        let error = member(status, 3).last_error.as_deref();
+        error.is_some_and(|reason| reason.contains("no --audit-prefixes, not"))
+            && member(status, 2).connected
+    };
+    cluster.leader().await;
+    let status = cluster
+        .wait_for_status(1, "the mismatch is reported", reports_only_node_3)
+        .await;
+    assert_eq!(member(&status, 2).last_error, None);
+}

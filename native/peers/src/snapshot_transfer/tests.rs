@@ -56,7 +56,7 @@ pub fn harness() -> Harness {
         timing: Config::server(node, CLUSTER, 1).timing,
         urls: BTreeMap::from([(NodeId(2), url)]),
         moved: BTreeMap::new(),
-        flags: String::new(),
+        flags: Default::default(),
         records: PeerRecords::new(dir).unwrap(),
         inbox: Arc::clone(&inbox),
         observer: Arc::new(Observer::new(1, 7, Arc::clone(&metrics))),

@@ -22,6 +22,13 @@ impl NodeOptions {
                            have --tls-migration, replace it with --listen https:// on each";
             warnings.push(warning.to_string());
         }
+        let prefixes = self.api.audit_prefixes.iter();
+        for prefix in prefixes.filter(|prefix| prefix.contains(['*', '?'])) {
+            warnings.push(format!(
+                "--audit-prefixes {prefix:?} is taken literally, because there are no wildcards. \
+                 List each prefix, or pass '' for all keys"
+            ));
+        }
         warnings.extend(self.limit_warnings());
         warnings.extend_from_slice(&self.names.warnings);
         warnings
@@ -105,6 +112,7 @@ mod tests {
             ("--memory-bytes", "64MiB", "63MiB"),
             // 0 disables the limit, so it needs no warning.
             ("--memory-bytes", "0", "6"),
+            ("--audit-prefixes", "shop/config/", "flags/,*/config/"),
             ("--ranges", most_ranges.as_str(), too_many_ranges.as_str()),
         ] {
             assert!(warnings_for(flag, within).is_empty(), "{flag} {within}");

@@ -136,7 +136,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         timing: config.timing,
         urls: BTreeMap::from([(NodeId(1), url)]),
         moved: BTreeMap::new(),
-        flags: String::new(),
+        flags: Default::default(),
         records: PeerRecords::new(dir).expect("readable"),
         inbox: Arc::clone(&inbox),
         observer: Arc::clone(&observer),
