@@ -20,7 +20,7 @@ fn every_module_stays_in_its_layer() {
                 "transaction",
                 "watch",
             ],
-            &["frame", "metrics", "snapshot", "view"],
+            &["frame", "grpc", "metrics", "snapshot", "view"],
             &["message_view", "node_view", "observe", "partitions"],
             &["recording"],
         ],

@@ -413,7 +413,7 @@ async fn large_json<T: Serialize + Send + 'static>(
     served: Served<T>,
 ) -> Result<ForwardedResponse, ApiError> {
     let encoded = background::run(move || served.map(to_json)).await;
-    json_reply(encoded.map_err(|_| ApiError::stopping())?).await
+    json_reply(encoded?).await
 }
 
 fn to_json(result: impl Serialize) -> Vec<u8> {

@@ -91,8 +91,5 @@ pub async fn versions(
 
 async fn encode(page: impl Serialize + Send + 'static) -> HttpResult {
     let text = background::run_if_large(move || serde_json::to_vec(&page)).await;
-    Ok(encoded_json(
-        StatusCode::OK,
-        text.map_err(|_| ApiError::stopping())?,
-    ))
+    Ok(encoded_json(StatusCode::OK, text?))
 }

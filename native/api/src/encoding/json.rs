@@ -38,9 +38,7 @@ pub async fn run_encoder<T: Send + 'static>(
     if max_bytes <= BUDGET_MEDIUM {
         return Ok(encode());
     }
-    background::run(encode)
-        .await
-        .map_err(|_| ApiError::stopping())
+    background::run(encode).await
 }
 
 /// A successful response with keys and values, which `build` converts. See [`run_encoder`].

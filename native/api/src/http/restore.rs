@@ -73,7 +73,7 @@ pub async fn restore(
     let parameters = call.parameters()?;
     let chunk = call.body.clone();
     let parsed = decoding::decode(chunk.len(), move || parse_step(&parameters, &chunk));
-    let (step, preamble) = parsed.await.map_err(|_| ApiError::stopping())??;
+    let (step, preamble) = parsed.await??;
     let id = match step {
         // An abort ends whichever restore is running, so it needs no ID.
         ImportStep::Abort => 0,

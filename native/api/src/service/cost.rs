@@ -78,9 +78,7 @@ pub async fn run_read<T: Send + 'static>(
     if keys <= LIST_MAX {
         return Ok(read());
     }
-    background::run(read)
-        .await
-        .map_err(|_| ApiError::stopping())
+    background::run(read).await
 }
 
 /// Whether a comparison may visit more than one key.

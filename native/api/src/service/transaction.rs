@@ -94,9 +94,7 @@ impl<'a> LargeWrite<'a> {
                 let transaction = self.transaction.clone();
                 let check =
                     move || cost::check_response(&transaction, &store, limit).map(|()| bytes);
-                background::run(check)
-                    .await
-                    .map_err(|_| ApiError::stopping())
+                background::run(check).await
             }
             estimate => Ok(estimate),
         }

@@ -16,7 +16,6 @@ use raftwerk_kv::{KeyValue, Page, Payload};
 use raftwerk_net::background;
 use raftwerk_net::budget::Reservation;
 use raftwerk_net::grpc::Chunks;
-use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use serde::Serialize;
 use std::iter::{from_fn, once};
@@ -26,8 +25,7 @@ const STEP: usize = 6 << 10;
 
 /// Streams a page.
 pub async fn respond(page: Page, revisions: Vec<RangeRevision>, binary: Binary) -> HttpResult {
-    let measured = background::run(move || encode(page, revisions, binary)).await;
-    let (length, parts) = measured.map_err(|_| ApiError::stopping())?;
+    let (length, parts) = background::run(move || encode(page, revisions, binary)).await?;
     let headers = [
         (
             header::CONTENT_TYPE,

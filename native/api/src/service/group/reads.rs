@@ -224,8 +224,7 @@ impl GroupHandle {
             Completion::Forwarded(node, reply) => {
                 let length = reply.result.len();
                 let decode = move || Served::from_json(RequestKind::Read, node, &reply);
-                let found = decoding::decode(length, decode).await;
-                let found = found.map_err(|_| ApiError::stopping())??;
+                let found = decoding::decode(length, decode).await??;
                 (node, Located::Remote(found))
             }
             _ => unreachable!("a reply matches its request"),
@@ -263,9 +262,9 @@ impl GroupHandle {
             .await?
         {
             Located::Remote(found) => Ok(found),
-            Located::Local(found) => background::run(move || found.map(|store| function(&store)))
-                .await
-                .map_err(|_| ApiError::stopping()),
+            Located::Local(found) => {
+                background::run(move || found.map(|store| function(&store))).await
+            }
         }
     }
 
