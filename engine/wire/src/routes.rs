@@ -140,9 +140,9 @@ routes! {
     Poll           GET    "/poll" | "/poll/{file}"
                                                      Public     Read   No     Client Shared   Yes     Whole  Skip  Ignore Check   No     Own     No;
     Page           ANY    "/" | "/index.html"
-                                                     User       Local  No     Client Shared   No      Whole  Skip  Ignore Check   No     Own     No;
+                                                     User       Local  No     Client Shared   Yes     Whole  Skip  Ignore Check   No     Own     No;
     Unknown        ANY    "/v1/{*rest}" | "/v1/"
-                                                     Root       Read   No     Client Shared   No      Whole  Check Ignore Check   No     No      No;
+                                                     Root       Read   No     Client Shared   Yes     Whole  Check Ignore Check   No     No      No;
     File           ANY    "/{*path}"                 Public     Read   No     Client Shared   Yes     Whole  Skip  Ignore Check   No     Own     No;
 }
 
