@@ -24,6 +24,7 @@ pub mod message;
 pub mod names;
 pub mod narration;
 pub mod nodes;
+pub mod outcome;
 pub mod page;
 pub mod partition;
 pub mod periods;

@@ -5,8 +5,10 @@
 //! `World`, and checks facts against the nodes, and predictions and advice by continuing a clone.
 //! `omissions` checks the converse: that the feed explains every surprise. `order` checks that its
 //! rows stand where their facts happened, and `hindsight` that later events have not refuted them.
+//! `fates` compares the wording about each write with what its client is finally told.
 
 mod causes;
+mod fates;
 mod feed;
 mod future;
 mod headline;
@@ -59,6 +61,8 @@ struct Run {
     history: History,
     events: Vec<EventView>,
     said: BTreeMap<u64, Vec<Said>>,
+    /// The text of the feed's rows and steps, in every language.
+    rows: BTreeSet<String>,
 }
 
 impl Run {
@@ -67,6 +71,7 @@ impl Run {
             events: history.recent_events(LISTED_EVENTS),
             history,
             said: BTreeMap::new(),
+            rows: BTreeSet::new(),
         }
     }
 
@@ -124,8 +129,11 @@ impl Run {
 
     fn read_feed(&mut self) {
         order::assert_rows_in_order(self);
+        let rows = fates::read_rows(self);
+        self.rows.extend(rows);
         let feed = self.with_sources(statements);
         hindsight::assert_nothing_is_refuted(self, &feed);
+        hindsight::assert_no_row_names_the_future(self);
         // Each claim is checked at its own position, so this proves the order of the feed.
         assert!(feed.is_sorted_by(|newer, older| newer.position >= older.position));
         for statement in feed {
@@ -360,6 +368,7 @@ fn random_runs_are_narrated_truthfully() {
         let name = format!("seed {seed}");
         let run = random::play(seed, &scripts);
         run.check(&name, &mut report);
+        fates::check(&run, &name, &mut report);
         omissions::check(run.history, 0, None, &name, &mut report);
     }
     report.assert_all_true();
@@ -370,6 +379,11 @@ fn random_runs_are_narrated_truthfully() {
             "Advice HealEntry",
             "Advice Restart",
             "Advice WaitForLeader",
+            "Fate Abandoned Paper",
+            "Fate Abandoned Production",
+            "Fate Acknowledged Paper",
+            "Fate Acknowledged Production",
+            "Fate RemovedEntry Production",
             "Feed Lost",
             "Feed Overwritten",
             "Feed Redirected",

@@ -19,6 +19,7 @@ use crate::model::display::shorten_label;
 use crate::model::entry::{self, CommittedLog};
 use crate::model::narration::node_list;
 use crate::model::nodes::leaders;
+use crate::model::outcome;
 use crate::panels::panel::PanelProps;
 use crate::widgets::size::{SizeWatch, use_size};
 use ghosts::Ghosts;
@@ -137,11 +138,12 @@ pub fn Logs(props: &PanelProps) -> Html {
         grid.columns(),
         props.view.nodes.len()
     );
-    let lost = props
-        .view
-        .lost
-        .as_ref()
-        .map(|lost| lost_note(lost, &props.events));
+    // Nothing is missing if the client's retry has succeeded.
+    let is_loss = |lost: &&LostEntry| {
+        lost.committed || !outcome::is_acknowledged(&props.view, &lost.entry, u64::MAX)
+    };
+    let lost = props.view.lost.as_ref().filter(is_loss);
+    let lost = lost.map(|lost| lost_note(lost, &props.events));
     let jump_to_latest = (!follows).then(|| {
         let user_offset = user_offset.clone();
         html! { <button id="logs-latest" onclick={move |_| user_offset.set(None)}>{ t!("logs.jump_latest") }</button> }
@@ -270,19 +272,20 @@ fn legend(props: &PanelProps) -> Html {
     }
 }
 
-/// An overwritten write, struck out. Without it, repaired logs would show no sign of the loss.
+/// An overwritten entry, struck out. Without it, repaired logs would show no sign of the loss.
 fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
     let index = lost.entry.index;
     let nodes = entry::deleted_by(&lost.entry, events.iter());
     let note = if lost.committed {
-        t!("logs.lost", index)
+        t!("logs.lost").to_string()
     } else if nodes.is_empty() {
-        t!("logs.discarded", index)
+        t!("logs.discarded").to_string()
     } else {
-        t!("logs.discarded_by", index, nodes = node_list(&nodes))
+        t!("logs.discarded_by", nodes = node_list(&nodes))
     };
     html! {
         <p class="lost-write" data-committed={lost.committed.to_string()}>
+            { t!("logs.lost_entry", index) }{ " " }
             <s translate="no">{ shorten_label(entry::label(&lost.entry), 12) }</s>{ " " }{ note }
         </p>
     }

@@ -155,7 +155,7 @@ async fn follow_hints(viewport: Viewport) -> Result<()> {
         ("Partition", "choose which ones"),
         ("Cut off", "Two leaders"),
         ("Write to S", "reaches only 1 of 5 nodes"),
-        ("Heal", "No majority acknowledged x=2"),
+        ("Heal", "No majority acknowledged entry x=2"),
         ("Read", "reads x=1, after a majority confirmed"),
     ] {
         visitor.press_highlighted(button).await?;

@@ -14,6 +14,24 @@ fn win(event: &Event) -> Option<(u64, u64)> {
     matches!(event.kind, Kind::BecameLeader { .. }).then_some((event.term.0, event.node.0))
 }
 
+/// A row must not name a node that joins after it, or a write that is sent after it.
+pub(super) fn assert_no_row_names_the_future(run: &Run) {
+    let history = &run.history;
+    let name = |action| match action {
+        Action::Join(node) => Some(format!("S{node}")),
+        Action::Request { op, .. } => Some(op.label()).filter(|label| label.contains("=v")),
+        _ => None,
+    };
+    let positions = 0..history.position();
+    let names = positions.filter_map(|at| Some((at, name(history.action_at(at)?.1)?)));
+    let rows = run.with_sources(narrate);
+    for (at, name) in names {
+        for row in rows.iter().filter(|row| row.position <= at) {
+            assert!(!super::fates::names(&row.text, &name), "{name} in {row:?}");
+        }
+    }
+}
+
 pub(super) fn assert_nothing_is_refuted(run: &Run, feed: &[Statement]) {
     for statement in feed {
         let views = run.events.iter();
@@ -102,17 +120,17 @@ fn a_campaign_that_succeeds_is_no_longer_called_futile() {
     }
 }
 
-#[test]
-fn the_guided_path_accounts_for_every_lost_write() {
+/// The last headline of the guided path, after x=1 is committed and two other writes are lost.
+fn conclusion(lost: [&str; 2]) -> Headline {
     let mut run = Run::new(History::new(default_setup()));
     run.wait(1_000);
     let old = run.leader();
     run.perform(&format!("ask 1 at {old}: put x=1"));
     run.wait(200);
     run.perform(&format!("isolate {old}"));
-    run.perform(&format!("ask 1 at {old}: put x=2"));
+    run.perform(&format!("ask 1 at {old}: put {}", lost[0]));
     run.wait(50);
-    run.perform(&format!("ask 2 at {old}: put x=3"));
+    run.perform(&format!("ask 2 at {old}: put {}", lost[1]));
     run.wait(1_000);
     run.perform("heal");
     run.wait(5_000);
@@ -123,12 +141,26 @@ fn the_guided_path_accounts_for_every_lost_write() {
     run.perform(&format!("ask 1 at {}: get x", run.leader()));
     run.wait(200);
     run.read_headline_and_marks(tried);
-    let headline = run.with_sources(|sources| Headline::of(sources, Foresight::Progress, tried));
-    assert_eq!(
-        headline.title.text(),
-        "x=1 survived, and x=2 and x=3 did not"
-    );
     let mut report = Report::default();
     run.check("two lost writes", &mut report);
     report.assert_all_true();
+    run.with_sources(|sources| Headline::of(sources, Foresight::Progress, tried))
+}
+
+#[test]
+fn the_guided_path_accounts_for_every_lost_write() {
+    let title = conclusion(["x=2", "x=3"]).title.text();
+    assert_eq!(title, "x=1 survived, and x=2 and x=3 did not");
+}
+
+#[test]
+fn the_conclusion_compares_only_writes_to_one_key() {
+    let title = conclusion(["x=2", "y=3"]).title.text();
+    assert_eq!(title, "x=1 survived, and x=2 did not");
+    let headline = conclusion(["y=2", "z=3"]);
+    let text = format!("{}. {}", headline.title.text(), headline.detail());
+    assert!(
+        !text.contains("survived") && text.contains("entries y=2 and z=3"),
+        "{text}"
+    );
 }

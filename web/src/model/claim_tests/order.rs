@@ -119,6 +119,7 @@ fn fork(run: &Run) -> Run {
         history: run.history.clone(),
         events: run.events.clone(),
         said: Default::default(),
+        rows: Default::default(),
     }
 }
 

@@ -214,7 +214,7 @@ pub enum Claim {
     NeverCommitted {
         lost: Vec<EntryView>,
     },
-    /// The write `entry` is committed, and those in `lost` have been overwritten.
+    /// The write `entry` is committed, and the writes to its key in `lost` have been overwritten.
     Survived {
         entry: EntryView,
         lost: Vec<EntryView>,

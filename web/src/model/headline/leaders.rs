@@ -3,9 +3,9 @@
 use super::recent::Disruption;
 use super::situation::{Situation, about, ids};
 use super::{Claim, Description};
-use crate::model::entry;
 use crate::model::foresight::Foresight;
-use raftwerk_wire::view::{EntryView, NodeView};
+use crate::model::{entry, outcome};
+use raftwerk_wire::view::{CommandKind, EntryView, NodeView};
 use std::collections::BTreeMap;
 
 impl<'a> Situation<'a> {
@@ -96,7 +96,9 @@ impl<'a> Situation<'a> {
             self.writes(leader)
                 .any(|write| write.index >= first && entry::label(write) == entry::label(lost))
         };
-        let lost = by_index.into_values().filter(|write| !is_repeated(write));
+        let lost = by_index.into_values().filter(|write| {
+            !is_repeated(write) && !outcome::is_acknowledged(self.view, write, u64::MAX)
+        });
         lost.cloned().collect()
     }
 
@@ -175,13 +177,17 @@ impl<'a> Situation<'a> {
         };
         let mut lost = lost.map_or(Vec::new(), |lost| self.lost_writes(leader, &lost.entry));
         // A client with a session may be about to repeat its write.
-        let pending = || self.view.clients.iter().flat_map(|client| &client.current);
-        lost.retain(|write| pending().all(|op| op.label != entry::label(write)));
+        lost.retain(|write| outcome::is_abandoned(self.view, write));
         if lost.is_empty() {
             details.push(durable);
             return Some((title, details));
         }
         let details = vec![durable, Claim::NeverCommitted { lost: lost.clone() }];
+        // Only writes to one key compete with each other.
+        lost.retain(|write| put_key(write).is_some() && put_key(write) == put_key(&entry));
+        if lost.is_empty() {
+            return Some((title, details));
+        }
         Some((Claim::Survived { entry, lost }, details))
     }
 
@@ -296,5 +302,13 @@ impl<'a> Situation<'a> {
             term: older.term,
         };
         (title, progress.into_iter().chain([stale]).collect())
+    }
+}
+
+/// The key that an entry sets. An entry has it separately only if its label may have shortened it.
+fn put_key(entry: &EntryView) -> Option<&str> {
+    match entry.command_kind.as_deref() {
+        Some(CommandKind::Put { key }) => Some(key),
+        _ => Some(entry::label(entry).split_once('=')?.0),
     }
 }

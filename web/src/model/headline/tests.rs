@@ -111,7 +111,7 @@ fn the_headline_follows_a_partition() {
     history.act(Action::Heal, history.now()).unwrap();
     play_until(
         &mut history,
-        &format!("S{node} steps down, and x=2 will be overwritten"),
+        &format!("S{node} steps down, and entry x=2 will be overwritten"),
     );
-    play_until(&mut history, "x=2 is gone: leader S");
+    play_until(&mut history, "Entry x=2 is gone: S");
 }

@@ -49,18 +49,9 @@ impl Narrator<'_> {
                 op: op.clone(),
             },
             Some(Action::Partition(groups)) => {
-                // Nodes that no group lists form one more side, unless they joined afterward.
-                let mut listed = groups.concat();
-                let later = self
-                    .sources
-                    .actions
-                    .iter()
-                    .filter(|other| other.position > action.position);
-                listed.extend(later.filter_map(|other| match other.action {
-                    Some(Action::Join(node)) => Some(node),
-                    _ => None,
-                }));
-                let all = self.sources.view.nodes.iter().map(|card| card.id);
+                // Nodes that no group lists form one more side.
+                let listed = groups.concat();
+                let all = self.sources.nodes_at(action.position);
                 let mut sides = groups.clone();
                 sides.push(all.filter(|id| !listed.contains(id)).collect());
                 sides.retain(|side| !side.is_empty());

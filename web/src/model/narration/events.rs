@@ -148,6 +148,7 @@ impl<'a> Narrator<'a> {
                         }],
                         more: removed.saturating_sub(1),
                         committed: None,
+                        retried: Vec::new(),
                     });
                 match leader {
                     Some(leader) => Claim::Overwritten {

@@ -3,6 +3,7 @@
 use super::{Claim, NamedEntry, Narrator, join};
 use crate::base::text::t;
 use crate::model::entry::is_write;
+use crate::model::outcome;
 use raftwerk_sim::{LossCause, Observation, Observed};
 use raftwerk_wire::view::EntryView;
 
@@ -17,6 +18,8 @@ pub struct Removed {
     pub more: u64,
     /// How many of `named` are committed. `None` unless they are writes of a simulated run.
     pub committed: Option<usize>,
+    /// The uncommitted ones whose client had already retried the write with success.
+    pub retried: Vec<NamedEntry>,
 }
 
 impl Removed {
@@ -41,19 +44,27 @@ impl Removed {
                 .map(name)
                 .collect(),
             committed: has_writes.then_some(committed.min(MAX_NAMED_LOSSES)),
+            retried: Vec::new(),
         }
     }
 
+    /// A bare label such as `x=1` would read as the client's write, so it is called an entry.
     #[must_use]
     pub fn text(&self) -> String {
         let names = Vec::from_iter(self.named.iter().map(NamedEntry::text));
-        match self.more {
+        let entries = match self.more {
             0 => join(names),
             count => t!("narration.and_later", entry = names.join(", "), count),
+        };
+        let is_named_write = |named: &NamedEntry| named.contents.as_ref().is_some_and(is_write);
+        if self.named.first().is_some_and(is_named_write) {
+            t!("narration.removed", entries, count = self.named.len())
+        } else {
+            entries
         }
     }
 
-    /// Adds to a sentence whether the writes were committed.
+    /// Adds to a sentence whether the entries were committed, or retries in their place.
     #[must_use]
     pub fn with_commit_status(&self, sentence: String) -> String {
         let status = match self.committed {
@@ -65,7 +76,15 @@ impl Removed {
                 count
             ),
         };
-        format!("{sentence} {status}")
+        if self.retried.is_empty() {
+            return format!("{sentence} {status}");
+        }
+        let retries = t!(
+            "narration.retry_committed",
+            writes = join(self.retried.iter().map(NamedEntry::text).collect()),
+            count = self.retried.len()
+        );
+        format!("{sentence} {status} {retries}")
     }
 }
 
@@ -78,7 +97,7 @@ impl Narrator<'_> {
                 cause, committed, ..
             } if cause != LossCause::Conflict => Claim::Lost {
                 node,
-                entries: Removed::new(seen.kind.lost_entries(), committed),
+                entries: self.removed(seen, committed),
                 cause,
             },
             Observed::RestoredEntries(ref entries) => Claim::Restored {
@@ -109,10 +128,37 @@ impl Narrator<'_> {
         let view = &self.sources.events[event_index];
         self.observations.iter().find_map(|seen| match seen.kind {
             Observed::LostEntries { committed, .. } if seen.position == view.step => {
-                Some(Removed::new(seen.kind.lost_entries(), committed))
+                Some(self.removed(seen, committed))
             }
             _ => None,
         })
+    }
+
+    /// The entries that a node has lost, of which the first `committed` are committed.
+    fn removed(&self, seen: &Observation, committed: usize) -> Removed {
+        let mut removed = Removed::new(seen.kind.lost_entries(), committed);
+        let uncommitted = removed.named.iter().skip(removed.committed.unwrap_or(0));
+        let is_retried = |named: &&NamedEntry| {
+            let entry = named.contents.as_ref();
+            entry.is_some_and(|entry| self.has_successful_retry(entry, seen.time))
+        };
+        removed.retried = uncommitted.filter(is_retried).cloned().collect();
+        removed
+    }
+
+    /// Whether the client had retried an entry's write, and had its acknowledgment by `time`. A later
+    /// success belongs to a later row.
+    fn has_successful_retry(&self, entry: &EntryView, time: u64) -> bool {
+        let view = self.sources.view;
+        let is_retry = |seen: &Observation| {
+            let Observed::AttemptFailed { client, .. } = seen.kind else {
+                return false;
+            };
+            outcome::operations(view, entry, time).any(|(id, op)| {
+                id == client && op.started <= seen.time && Some(seen.time) < op.ended
+            })
+        };
+        outcome::is_acknowledged(view, entry, time) && self.observations.iter().any(is_retry)
     }
 }
 

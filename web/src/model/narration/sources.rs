@@ -1,7 +1,7 @@
 //! What the narration and the headline read: the cluster, its events and the user's actions.
 
 use raftwerk_core::trace::{IgnoreReason, Kind};
-use raftwerk_sim::{History, Observation, Setup, SplitVote, TimelineMarker};
+use raftwerk_sim::{Action, History, Observation, Setup, SplitVote, TimelineMarker};
 use raftwerk_wire::view::{ClientView, ClusterView, EntryView, EventView};
 
 /// The events and actions of a simulated run that the narrator reads.
@@ -65,6 +65,16 @@ impl Sources<'_> {
         self.simulation
             .as_ref()
             .is_some_and(|run| run.setup.mutant_name().is_none())
+    }
+
+    /// The nodes at a position of the run. A sentence about that moment must not name a later one.
+    pub fn nodes_at(&self, position: u64) -> impl Iterator<Item = u64> {
+        let joins_later = move |id: u64| {
+            let mut later = self.actions.iter().filter(|mark| mark.position > position);
+            later.any(|mark| mark.action == Some(Action::Join(id)))
+        };
+        let ids = self.view.nodes.iter().map(|card| card.id);
+        ids.filter(move |id| !joins_later(*id))
     }
 
     /// Whether only the first client has been used.

@@ -121,7 +121,9 @@ impl Episode {
                 let (nodes, count) = self.nodes(followers);
                 t!("episode.catches_up", nodes, count)
             }
-            (Topic::Membership, Claim::Traced(event)) => new_members(event, sources)?,
+            (Topic::Membership, Claim::Traced(event)) => {
+                new_members(event, self.steps[self.key_step].position, sources)?
+            }
             (_, Claim::Election { term, .. }) => {
                 let (nodes, count) = self.nodes(|claim| campaign(claim).map(|(node, _)| node));
                 t!("episode.campaign", nodes, count, term)
@@ -218,13 +220,13 @@ fn step_line(step: &Statement, sources: &Sources) -> Line {
     line
 }
 
-/// Names the voters and the non-members, if the event ends a membership change.
-fn new_members(event: &Event, sources: &Sources) -> Option<String> {
+/// Names the voters, learners and non-members, if the event at `position` ends a membership change.
+fn new_members(event: &Event, position: u64, sources: &Sources) -> Option<String> {
     let Kind::MembershipCommitted { id } = event.kind else {
         return None;
     };
-    let cards = || sources.view.nodes.iter();
-    let nodes = cards().filter_map(|card| card.view.as_ref());
+    let cards = sources.view.nodes.iter();
+    let nodes = cards.filter_map(|card| card.view.as_ref());
     let entry = nodes
         .flat_map(|node| &node.log.entries)
         .find(|entry| (entry.index, entry.term) == (id.index.0, id.term.0))?;
@@ -233,20 +235,21 @@ fn new_members(event: &Event, sources: &Sources) -> Option<String> {
         _ => return None,
     };
     let voters = Vec::from_iter(members.voters.iter().map(|id| id.0));
-    let text = t!(
+    let mut sentences = vec![t!(
         "episode.new_members",
         nodes = node_list(&voters),
         count = voters.len()
-    );
-    let ids = cards().map(|card| card.id);
-    let others = Vec::from_iter(ids.filter(|id| !members.contains(raftwerk_core::NodeId(*id))));
-    if others.is_empty() {
-        return Some(text);
+    )];
+    let learners = Vec::from_iter(members.learners.iter().map(|id| id.0));
+    if !learners.is_empty() {
+        let nodes = node_list(&learners);
+        sentences.push(t!("episode.learners", nodes, count = learners.len()));
     }
-    let others = t!(
-        "episode.non_members",
-        nodes = node_list(&others),
-        count = others.len()
-    );
-    Some(format!("{text} {others}"))
+    let ids = sources.nodes_at(position);
+    let others = Vec::from_iter(ids.filter(|id| !members.contains(raftwerk_core::NodeId(*id))));
+    if !others.is_empty() {
+        let nodes = node_list(&others);
+        sentences.push(t!("episode.non_members", nodes, count = others.len()));
+    }
+    Some(sentences.join(" "))
 }

@@ -99,10 +99,10 @@ fn an_overwritten_entry_keeps_its_name() {
     // The vote in term 2 is split.
     run.play_until("wins term 3");
     run.act(SimAction::Heal);
-    run.play_until(&format!("S{old} deletes x=2"));
+    run.play_until(&format!("S{old} deletes the entry x=2"));
     assert!(run.has(&format!("S{old} appends x=2")) && run.has("steps down"));
     assert!(
-        run.has("That write was not committed."),
+        run.has("That entry was not committed."),
         "{:#?}",
         run.lines()
     );
@@ -173,7 +173,7 @@ fn an_unsynced_entry_is_lost_and_no_longer_counted() {
     run.write("2");
     run.play_until("appends x=2");
     run.act(SimAction::Crash(leader));
-    let lost = format!("S{leader} loses x=2, which was not yet synced to its disk.");
+    let lost = format!("S{leader} loses the entry x=2, which was not yet synced to its disk.");
     assert!(run.has(&lost), "{:#?}", run.lines());
     run.play_until("x=2 to its log. So far 1 of 5 nodes has it");
 }
@@ -372,7 +372,9 @@ fn a_repeated_write_is_not_called_gone() {
     run.write("2");
     run.play_until("x=2 is written");
     run.act(SimAction::Heal);
-    run.play_until("deletes x=2");
+    run.play_until("deletes the entry x=2");
+    let expected = "That entry was not committed. The client's retry of x=2 was committed instead.";
+    assert!(run.has(expected), "{:#?}", run.lines());
     assert!(!Headline::of_run(&run.0).title.text().contains("gone"));
 }
 
@@ -631,4 +633,23 @@ fn a_finished_membership_change_names_the_removed_node() {
     let rows = Vec::from_iter(run.rows().into_iter().map(|row| row.text));
     let expected = format!("as its voters. S{removed} is not in it.");
     assert!(rows.concat().contains(&expected), "{rows:#?}");
+}
+
+#[test]
+fn a_membership_row_stays_the_same_when_another_node_joins() {
+    let mut run = Run::new();
+    let mut rows = Vec::new();
+    for learner in [6, 7] {
+        run.act(SimAction::Join(learner));
+        run.act(SimAction::Reconfigure {
+            node: run.leader(),
+            voters: (1..=5).collect(),
+            learners: (6..=learner).collect(),
+        });
+        run.wait(200);
+        let mut texts = run.rows().into_iter().map(|row| row.text);
+        rows.push(texts.rfind(|text| text.contains("as its voters")).unwrap());
+    }
+    assert_eq!(rows[0], rows[1]);
+    assert!(rows[0].ends_with("S6 is a learner."), "{rows:?}");
 }

@@ -17,7 +17,7 @@ use crate::widgets::cell;
 use raftwerk_core::trace::Role;
 use raftwerk_kv::labels;
 use raftwerk_sim::scenario::LogMark;
-use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView};
+use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView, StoreView};
 use yew::prelude::*;
 
 /// Renders the rows of the log grid from the state that they share.
@@ -84,7 +84,7 @@ impl Rows<'_> {
         }
     }
 
-    /// The value in a node's state machine.
+    /// The newest value in a node's state machine, and the number of other keys.
     pub fn state(&self, card: &NodeCard) -> Html {
         let text = match card.condition {
             NodeCondition::Crashed => t!("logs.down").to_string(),
@@ -95,9 +95,19 @@ impl Rows<'_> {
                 .value(card)
                 .unwrap_or("\u{2013}".to_string()),
         };
+        // A lesson that follows one key shows no others.
+        let is_known = matches!(card.condition, NodeCondition::Up | NodeCondition::Frozen);
+        let store = card.view.as_ref().map(|node| &node.store);
+        let store =
+            store.filter(|store| is_known && store.keys > 1 && self.props.display.key.is_none());
+        let title = store.map_or(text.clone(), list_keys);
         html! {
-            <span key={card.id} class={classes!("log-state", self.row_class(card))} data-state={card.id.to_string()}
-                title={text.clone()} translate="no">{ cell::text(&text) }</span>
+            <span key={card.id} class={classes!("log-state", self.row_class(card))} data-state={card.id.to_string()} {title}>
+                <span translate="no">{ cell::text(&text) }</span>
+                if let Some(store) = store {
+                    <small>{ format!("+{}", store.keys - 1) }<span>{ " " }{ t!("logs.more_keys") }</span></small>
+                }
+            </span>
         }
     }
 
@@ -307,4 +317,14 @@ impl Rows<'_> {
             html! { <span class="earlier" style={self.grid.column_style(left)}>{ text }</span> }
         })
     }
+}
+
+/// One line for each key that a view lists, and an ellipsis for any others.
+fn list_keys(store: &StoreView) -> String {
+    let items = store.items.iter();
+    let mut lines = Vec::from_iter(items.map(|item| format!("{}={}", item.key, item.value)));
+    if store.keys > lines.len() {
+        lines.push("\u{2026}".to_string());
+    }
+    lines.join("\n")
 }

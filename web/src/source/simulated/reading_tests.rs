@@ -180,7 +180,7 @@ fn hints_lead_to_a_commit_a_failover_and_a_lost_write_at_reading_speed() {
             "because a majority stored it",
             "wins term",
             "will be overwritten",
-            "deletes x=2",
+            "deletes the entry x=2",
             "x=1 survived, and x=2 did not",
         ] {
             let found = news.find(|((_, text), _)| text.contains(part));

@@ -40,7 +40,7 @@ async fn unsafe_vote_reveals_the_cluster_and_plays_out() -> Result<()> {
     browser
         .wait_for_text("#decision-heading", "is lost")
         .await?;
-    for row in ["replaces x=4 in your log", "You grant"] {
+    for row in ["replaces the entry x=4 in your log", "You grant"] {
         browser.wait_for_text(".feed", row).await?;
     }
     ensure!(
