@@ -33,3 +33,4 @@ pub mod replicas;
 pub mod request;
 pub mod setup;
 pub mod speed;
+pub mod transcript;

@@ -5,6 +5,7 @@ use crate::app::display_mode;
 use crate::base::text::{UserError, t};
 use crate::model::action::{Action, Export};
 use crate::model::page::Page;
+use crate::model::transcript::{self, Record};
 use crate::pages::export::{self, MAX_EVENTS, Subject};
 use gloo_events::EventListener;
 use gloo_timers::callback::Timeout;
@@ -21,11 +22,8 @@ impl App {
             }
             Export::Svg | Export::Png => export::save_image(format, &self.subject()),
             Export::Text | Export::Json | Export::ShiViz => {
-                let events = self.shared.borrow().cluster().recent_events(MAX_EVENTS);
-                // Exported events read the same in every UI language, and name nodes, not replicas.
-                crate::base::text::in_english(|| {
-                    export::save_events(format, &self.feed.replicas.events(events))
-                })
+                // Exported events read the same in every UI language.
+                export::save_events(format, &crate::base::text::in_english(|| self.transcript()))
             }
             Export::Print => {
                 // The `beforeprint` listener reads the app, which is borrowed during this update.
@@ -53,6 +51,18 @@ impl App {
     /// question of "Be a node".
     pub(super) fn can_export(&self) -> bool {
         self.router.page.has_run() && self.router.page != Page::Decision
+    }
+
+    /// The events to export. They name nodes, not replicas.
+    fn transcript(&self) -> Vec<Record> {
+        let shared = self.shared.borrow();
+        let replicas = &self.feed.replicas;
+        if shared.live.is_none() {
+            return transcript::of_run(shared.driver.history(), replicas, MAX_EVENTS);
+        }
+        let cluster = shared.cluster();
+        let events = replicas.events(cluster.recent_events(MAX_EVENTS));
+        transcript::of_live(&events, cluster.recent_faults(MAX_EVENTS, replicas))
     }
 
     fn subject(&self) -> Subject<'_> {

@@ -21,10 +21,17 @@ impl Media {
     /// Subscribes to a media query. Returns `None` if the browser does not support it.
     #[must_use]
     pub fn watch(query: &str, changed: Callback<bool>) -> Option<Media> {
-        let list = web_sys::window()?.match_media(query).ok()??;
+        let window = web_sys::window()?;
+        let list = window.match_media(query).ok()??;
+        let print = window.match_media("print").ok()??;
         let watched = list.clone();
-        let _listener =
-            EventListener::new(&list, "change", move |_| changed.emit(watched.matches()));
+        let _listener = EventListener::new(&list, "change", move |_| {
+            // Paper is narrower than most windows. A phone's layout would replace the panels, and lose
+            // their scroll positions.
+            if !print.matches() {
+                changed.emit(watched.matches());
+            }
+        });
         Some(Media { list, _listener })
     }
 

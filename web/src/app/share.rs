@@ -9,6 +9,7 @@ use crate::pages::export::save;
 use crate::source::live::http;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::MAX_ANNOTATION_CHARS;
+use wasm_bindgen::JsCast;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
 use yew::prelude::*;
 
@@ -42,6 +43,12 @@ pub fn Share(props: &ShareProps) -> Html {
     // The Ranges view of a live cluster has nothing to save.
     let can_save = props.has_run && (props.caps.is_simulated() || !props.ranges);
     let input = use_node_ref();
+    // A click from the note into the link saves the note, and the new link would drop the selection.
+    use_effect_with(props.link.clone(), |_| {
+        if let Some(field) = find("#share-link:focus") {
+            field.unchecked_into::<HtmlInputElement>().select();
+        }
+    });
     html! {
         <section id="share" class="popover" aria-label={t!("share.title")}>
             if !props.recorded {

@@ -12,7 +12,8 @@ pub use menu::buttons;
 use crate::base::text::{UserError, t};
 use crate::model::action::Export;
 use crate::model::display::DisplayOptions;
-use raftwerk_wire::view::{ClusterView, EventView};
+use crate::model::transcript::Record;
+use raftwerk_wire::view::ClusterView;
 
 /// The maximum number of exported events. The newest are kept.
 pub const MAX_EVENTS: usize = 20_000;
@@ -44,13 +45,17 @@ pub fn save_image(export: Export, subject: &Subject) -> Result<(), UserError> {
 ///
 /// # Errors
 /// There are no events, or the browser blocked the download.
-pub fn save_events(export: Export, trace: &[EventView]) -> Result<(), UserError> {
-    if trace.is_empty() {
+pub fn save_events(export: Export, records: &[Record]) -> Result<(), UserError> {
+    if records.is_empty() {
         return Err(UserError::new(t!("export.no-events")));
     }
     match export {
-        Export::Json => save::text("raftwerk.json", "application/json", &events::json(trace)),
-        Export::ShiViz => save::text("raftwerk-shiviz.log", "text/plain", &events::shiviz(trace)),
-        _ => save::text("raftwerk.txt", "text/plain", &events::text(trace)),
+        Export::Json => save::text("raftwerk.json", "application/json", &events::json(records)),
+        Export::ShiViz => save::text(
+            "raftwerk-shiviz.log",
+            "text/plain",
+            &events::shiviz(records),
+        ),
+        _ => save::text("raftwerk.txt", "text/plain", &events::text(records)),
     }
 }

@@ -1,136 +1,139 @@
-//! Formats events as text, JSON or a ShiViz log.
+//! Formats a transcript as text, JSON or a ShiViz log.
 
-use raftwerk_wire::explain::explain;
-use raftwerk_wire::view::EventView;
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use crate::model::transcript::Record;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-/// One line per event: time, node, description, and the comparison that decided its outcome.
+/// One line per record: time, node, description, and the comparison that decided its outcome.
 #[must_use]
-pub fn text(events: &[EventView]) -> String {
+pub fn text(records: &[Record]) -> String {
     let mut out = String::new();
-    for event in events {
-        let explanation = explain(&event.event);
-        // Event times are in microseconds.
-        let micros = event.event.at.0;
-        let node = event.event.node;
-        let compared = explanation
-            .compared
-            .map(|compared| format!(" ({compared})"));
+    for record in records {
+        let node = record
+            .node
+            .map_or("--".to_string(), |node| format!("S{node}"));
+        let compared = record.compared.as_ref();
         // Writing to a String cannot fail.
         let _ = writeln!(
             out,
             "{:>4}.{:06} s  {node}  {}{}",
-            micros / 1_000_000,
-            micros % 1_000_000,
-            explanation.what,
-            compared.unwrap_or_default()
+            record.at_us / 1_000_000,
+            record.at_us % 1_000_000,
+            one_line(&record.what),
+            compared.map_or_default(|compared| format!(" ({compared})"))
         );
     }
     out
 }
 
-/// A JSON array of events. `cause` is the ID of the event that caused this one.
+/// A JSON array of records.
 #[must_use]
-pub fn json(events: &[EventView]) -> String {
-    let to_json = |event: &EventView| {
-        let explanation = explain(&event.event);
-        json!({
-            "event": event.id,
-            "cause": event.cause,
-            "step": event.step,
-            "at_us": event.event.at.0,
-            "node": event.event.node.0,
-            "term": event.event.term.0,
-            "what": explanation.what,
-            "compared": explanation.compared,
-            "rule": explanation.rule,
-        })
-    };
-    format!("{:#}", events.iter().map(to_json).collect::<Value>())
+pub fn json(records: &[Record]) -> String {
+    format!("{:#}", json!(records))
 }
 
 /// The ShiViz log format: one line for the event, and one for its node and vector clock. ShiViz
 /// parses it with the regular expression `(?<event>.*)\n(?<host>\S*) (?<clock>{.*})`.
 #[must_use]
-pub fn shiviz(events: &[EventView]) -> String {
+pub fn shiviz(records: &[Record]) -> String {
     type Clock = BTreeMap<u64, u64>;
     let mut clock_by_node: BTreeMap<u64, Clock> = BTreeMap::default();
     // Each event's vector clock, to merge into the events that it causes.
     let mut clock_by_event: BTreeMap<u64, Clock> = BTreeMap::default();
+    let all_nodes = BTreeSet::from_iter(records.iter().filter_map(|record| record.node));
     let mut out = String::new();
-    for event in events {
-        let node = event.event.node.0;
-        let clock = clock_by_node.entry(node).or_default();
-        let cause_clock = event.cause.and_then(|cause| clock_by_event.get(&cause));
-        for (other, time) in cause_clock.into_iter().flat_map(BTreeMap::iter) {
-            let known = clock.entry(*other).or_default();
-            *known = (*known).max(*time);
+    for record in records {
+        // ShiViz orders events only by their clocks, so a fault of the network goes on every node's line.
+        let is_affected = |node: &&u64| record.node.is_none_or(|own| own == **node);
+        for node in all_nodes.iter().filter(is_affected) {
+            let clock = clock_by_node.entry(*node).or_default();
+            let cause_clock = record.cause.and_then(|cause| clock_by_event.get(&cause));
+            for (other, time) in cause_clock.into_iter().flat_map(BTreeMap::iter) {
+                let known = clock.entry(*other).or_default();
+                *known = (*known).max(*time);
+            }
+            *clock.entry(*node).or_default() += 1;
+            let times: Vec<String> = clock
+                .iter()
+                .map(|(node, time)| format!("\"S{node}\":{time}"))
+                .collect();
+            let what = one_line(&record.what);
+            let _ = writeln!(out, "{what}\nS{node} {{{}}}", times.join(","));
+            clock_by_event.extend(record.event.map(|id| (id, clock.clone())));
         }
-        *clock.entry(node).or_default() += 1;
-        let times: Vec<String> = clock
-            .iter()
-            .map(|(node, time)| format!("\"S{node}\":{time}"))
-            .collect();
-        let what = explain(&event.event).what;
-        let _ = writeln!(out, "{what}\nS{node} {{{}}}", times.join(","));
-        clock_by_event.insert(event.id, clock.clone());
     }
     out
+}
+
+/// A key or value from a link or a file may contain line breaks.
+fn one_line(text: &str) -> String {
+    text.replace(
+        |ch: char| ch.is_control() || matches!(ch, '\u{2028}' | '\u{2029}'),
+        " ",
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_core::trace::{Cause, Event, Kind};
-    use raftwerk_core::{NodeId, Term, Time};
-
-    fn event(id: u64, node: u64, cause: Option<u64>) -> EventView {
-        let kind = Kind::BecameLeader {
-            votes: vec![NodeId(1)],
-        };
-        EventView {
-            id,
-            step: id,
-            cause,
-            event: Event {
-                node: NodeId(node),
-                at: Time(1_000_250 * id),
-                term: Term(2),
-                cause: Cause::Boot,
-                kind,
-            },
-        }
-    }
+    use crate::model::replicas::Replicas;
+    use crate::model::transcript::{of_run, tests::lecture};
+    use serde_json::Value;
 
     #[test]
-    fn vector_clock_includes_the_cause() {
-        // `event` takes the ID, node and cause. Event 1 on S1 causes event 3 on S2.
-        let all = [event(1, 1, None), event(2, 2, None), event(3, 2, Some(1))];
-        let log = shiviz(&all);
+    fn vector_clock_includes_the_cause_and_every_node_has_a_network_fault() {
+        let event = |id, node, cause| Record {
+            event: Some(id),
+            node: Some(node),
+            cause,
+            ..Record::default()
+        };
+        let fault = Record {
+            what: "two\nlines".to_string(),
+            ..Record::default()
+        };
+        // Event 1 on S1 causes event 3 on S2.
+        let log = shiviz(&[
+            event(1, 1, None),
+            event(2, 2, None),
+            event(3, 2, Some(1)),
+            fault,
+        ]);
         let clocks: Vec<&str> = log.lines().skip(1).step_by(2).collect();
         assert_eq!(
             clocks,
-            [r#"S1 {"S1":1}"#, r#"S2 {"S2":1}"#, r#"S2 {"S1":1,"S2":2}"#]
+            [
+                r#"S1 {"S1":1}"#,
+                r#"S2 {"S2":1}"#,
+                r#"S2 {"S1":1,"S2":2}"#,
+                r#"S1 {"S1":2}"#,
+                r#"S2 {"S1":1,"S2":3}"#
+            ]
         );
     }
 
     #[test]
     fn text_and_json_agree() {
-        // Event 7 happens on S3 at 7.00175 s, and event 5 caused it.
-        let all = [event(7, 3, Some(5))];
-        assert!(
-            text(&all).starts_with("   7.001750 s  S3  S3 "),
-            "{}",
-            text(&all)
-        );
-        let data: Value = serde_json::from_str(&json(&all)).unwrap();
-        assert_eq!(data[0]["at_us"], 7_001_750);
+        let records = of_run(&lecture(), &Replicas::default(), usize::MAX);
+        let data: Vec<Value> = serde_json::from_str(&json(&records)).unwrap();
+        let text = text(&records);
+        assert_eq!(text.lines().count(), data.len());
+        for (line, record) in text.lines().zip(&data) {
+            let micros = line.split(" s  ").next().unwrap().replace(['.', ' '], "");
+            assert_eq!(record["at_us"], micros.parse::<u64>().unwrap());
+            assert!(line.contains(record["what"].as_str().unwrap()));
+            for field in ["event", "cause", "step", "node", "term", "compared", "rule"] {
+                assert!(record.get(field).is_some(), "no {field} in {record}");
+            }
+        }
+        let write = data
+            .iter()
+            .find(|record| record["kind"] == "request")
+            .unwrap();
         assert_eq!(
-            (&data[0]["node"], &data[0]["cause"]),
-            (&json!(3), &json!(5))
+            (&write["key"], &write["value"]),
+            (&json!("city"), &json!("Basel"))
         );
-        assert!(text(&all).contains(data[0]["what"].as_str().unwrap()));
     }
 }

@@ -1,18 +1,19 @@
-//! Exports the stage, the clients and the logs as a standalone SVG.
+//! Exports the stage, the clients and the logs as a standalone SVG, or else the space-time diagram.
 //!
 //! The stage is copied from the DOM. SVG viewers do not have the page's style sheets, so each
 //! shape's computed style is written out as attributes.
 
 use super::{Subject, logs};
+use crate::base::browser::find;
 use crate::base::text::escape;
 use crate::stage::node::CROSS;
 use crate::widgets::colors::{Colors, theme_colors};
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
-use web_sys::{Element, HtmlElement, Node, Window};
+use web_sys::{Element, HtmlCanvasElement, HtmlElement, Node, Window};
 
-/// Approximate characters per pixel of caption width.
-const CHARS_PER_PIXEL: f64 = 0.125;
+const CAPTION_FONT_SIZE: f64 = 15.0;
+const CAPTION_MARGIN: f64 = 12.0;
 const LINE_HEIGHT: f64 = 22.0;
 /// Unused message sprites are parked at this position.
 const OFFSCREEN_TRANSFORM: &str = "translate(-4000";
@@ -48,14 +49,18 @@ pub struct SvgImage {
     pub height: f64,
 }
 
-/// Captures the stage. Returns `None` if no stage is visible.
+/// Captures the stage, or for a file the space-time diagram if that is open. Returns `None` if neither
+/// is visible.
 #[must_use]
 pub fn capture(subject: &Subject, medium: Medium) -> Option<SvgImage> {
     let window = web_sys::window()?;
     let document = window.document()?;
-    let board = document.query_selector(".board").ok()??;
-    let stage = board.get_bounding_client_rect();
     let colors = theme_colors(&window, &document)?;
+    if let (Medium::File, Some(diagram)) = (medium, find(".spacetime")) {
+        return capture_diagram(&diagram, &subject.caption, &colors);
+    }
+    let board = find(".board")?;
+    let stage = board.get_bounding_client_rect();
     let mut body = String::new();
     let (scale, max_logs_width) = match medium {
         Medium::File => (1.0, f64::INFINITY),
@@ -97,36 +102,83 @@ pub fn capture(subject: &Subject, medium: Medium) -> Option<SvgImage> {
     top += scale * stage.height() + 12.0;
     let (logs_width, logs_height) = logs::draw(&mut body, subject, &colors, top, max_logs_width);
     let width = logs_width.max(stage_width);
-    let height = top + logs_height;
+    Some(standalone(&body, width, top + logs_height, &colors))
+}
+
+/// Captures the visible part of the space-time diagram, down to the playhead. It is painted on a
+/// canvas, and so becomes a bitmap.
+fn capture_diagram(diagram: &Element, caption: &str, colors: &Colors) -> Option<SvgImage> {
+    let part = |selector| diagram.query_selector(selector).ok().flatten();
+    let canvas: HtmlCanvasElement = part("canvas")?.dyn_into().ok()?;
+    let sheet = canvas.get_bounding_client_rect();
+    let (width, height) = (sheet.width(), sheet.height());
+    let mut body = String::new();
+    let top = draw_caption(&mut body, caption, width, &colors.ink) + LINE_HEIGHT;
+    let headings = diagram.query_selector_all(".heads > *").ok()?;
+    for index in 0..headings.length() {
+        let heading: Element = headings.item(index)?.dyn_into().ok()?;
+        let lane = heading.get_bounding_client_rect();
+        let center = (lane.left() - sheet.left() + lane.width() / 2.0, top - 6.0);
+        logs::text(&mut body, center, 14, &colors.ink, &heading.text_content()?);
+    }
+    let playhead = part(".cover")?.get_bounding_client_rect().top() - sheet.top();
+    let shown = if playhead > 0.0 {
+        playhead.min(height)
+    } else {
+        height
+    };
+    let _ = write!(
+        body,
+        r#"<svg y="{top:.0}" width="{width:.0}" height="{shown:.0}"><image width="{width:.0}" height="{height:.0}" href="{}"/></svg>"#,
+        canvas.to_data_url().ok()?
+    );
+    Some(standalone(
+        &body,
+        width,
+        top + shown + CAPTION_MARGIN,
+        colors,
+    ))
+}
+
+fn standalone(body: &str, width: f64, height: f64, colors: &Colors) -> SvgImage {
     let svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width:.0}\" height=\"{height:.0}\" \
          viewBox=\"0 0 {width:.0} {height:.0}\" font-family=\"system-ui, 'Segoe UI', Roboto, Arial, \
          sans-serif\"><rect width=\"100%\" height=\"100%\" fill=\"{}\"/>{body}</svg>\n",
         colors.paper
     );
-    Some(SvgImage { svg, width, height })
+    SvgImage { svg, width, height }
 }
 
-/// Draws word-wrapped text, and returns its height.
-fn draw_caption(out: &mut String, text: &str, width: f64, ink: &str) -> f64 {
-    let max_chars = (width * CHARS_PER_PIXEL) as usize;
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < max_chars => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(word.to_string()),
+/// Breaks text into lines of at most `max_ems`: at a space if the line has one, and otherwise anywhere,
+/// as Japanese or a long URL needs.
+fn wrap(text: &str, max_ems: f64) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut line = String::new();
+    for character in Vec::from_iter(text.split_whitespace()).join(" ").chars() {
+        let ems: f64 = line.chars().chain([character]).map(logs::char_ems).sum();
+        if ems > max_ems && character != ' ' {
+            let rest = line.split_off(line.rfind(' ').map_or(line.len(), |space| space + 1));
+            lines.push(std::mem::replace(&mut line, rest));
         }
+        line.push(character);
     }
+    if !line.is_empty() {
+        lines.push(line);
+    }
+    lines
+}
+
+/// Draws wrapped text, and returns its height.
+fn draw_caption(out: &mut String, text: &str, width: f64, ink: &str) -> f64 {
+    let lines = wrap(text, (width - 2.0 * CAPTION_MARGIN) / CAPTION_FONT_SIZE);
     for (index, line) in lines.iter().enumerate() {
         let y = LINE_HEIGHT * (index + 1) as f64;
         let _ = write!(
             out,
-            r#"<text x="12" y="{y:.0}" font-size="15" fill="{ink}">"#
+            r#"<text x="{CAPTION_MARGIN}" y="{y:.0}" font-size="{CAPTION_FONT_SIZE}" fill="{ink}">"#
         );
-        escape(out, line);
+        escape(out, line.trim_end());
         out.push_str("</text>");
     }
     LINE_HEIGHT * lines.len() as f64 + 8.0
@@ -307,9 +359,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_caption_without_spaces_is_wrapped_too() {
+        let note = "過半数が必要です。".repeat(10);
+        let lines = wrap(&note, 20.0);
+        assert!(lines.iter().all(|line| line.chars().count() <= 20));
+        assert_eq!(lines.concat(), note);
+    }
+
+    #[test]
     fn caption_is_wrapped_and_escaped() {
         let mut out = String::new();
-        let two_line_width = 160.0;
+        let two_line_width = 240.0;
         let height = draw_caption(
             &mut out,
             "S1 leads <b> & S2 follows, as it must.",

@@ -119,6 +119,13 @@ pub fn draw(
                 colors,
             );
         }
+        // An empty row would look like data loss.
+        let end = card.view.as_ref().map(|node| node.log.last);
+        if let Some(last) = end.filter(|last| (1..first).contains(last)) {
+            let note = t!("logs.ends_at", last);
+            let center = (x(first) + label_width(&note) / 2.0, y + 23.0);
+            text(out, center, LABEL_FONT_SIZE, &colors.ink, &note);
+        }
         // Draw a vertical bar just after the node's commitIndex, if that is within the columns
         // shown.
         let commit = card.view.as_ref().map(|node| node.commit);
@@ -155,14 +162,19 @@ fn shorten(label: &str) -> String {
     truncate(&format!("\u{2026}{end}"), MAX_LABEL_CHARS)
 }
 
-/// A generous estimate in pixels, since the viewer chooses the font.
 fn label_width(label: &str) -> f64 {
-    let ems = label.chars().map(|character| match character {
-        'm' | 'w' | 'M' | 'W' | '@' | '%' | '\u{100}'.. => 1.0,
+    (label.chars().map(char_ems).sum::<f64>() * f64::from(LABEL_FONT_SIZE)).ceil()
+}
+
+/// A generous estimate of a character's width, since the viewer chooses the font.
+pub fn char_ems(character: char) -> f64 {
+    match character {
+        'm' | 'w' | 'M' | 'W' | '@' | '%' | '\u{100}'..='\u{ffff}' => 1.0,
+        // Emoji
+        '\u{10000}'.. => 1.3,
         'A'..='Z' => 0.72,
         _ => 0.6,
-    });
-    (ems.sum::<f64>() * f64::from(LABEL_FONT_SIZE)).ceil()
+    }
 }
 
 /// Draws one log entry in its term's color. An uncommitted entry is pale with a dashed outline.
@@ -202,7 +214,8 @@ fn cell(
     );
 }
 
-fn text(out: &mut String, (x, y): (f64, f64), size: u32, fill: &str, text: &str) {
+/// Draws text that is centered on `x`.
+pub fn text(out: &mut String, (x, y): (f64, f64), size: u32, fill: &str, text: &str) {
     let _ = write!(
         out,
         r#"<text x="{x}" y="{y}" font-size="{size}" text-anchor="middle" fill="{fill}">"#
@@ -215,7 +228,7 @@ fn text(out: &mut String, (x, y): (f64, f64), size: u32, fill: &str, text: &str)
 mod tests {
     use super::*;
     use crate::model::entry::tests::node;
-    use raftwerk_wire::view::ClusterView;
+    use raftwerk_wire::view::{ClusterView, NodeCard};
 
     #[test]
     fn a_label_keeps_its_value() {
@@ -229,11 +242,9 @@ mod tests {
         }
     }
 
-    #[test]
-    fn every_log_has_a_row_with_its_commit_index() {
-        // `node` takes the node's ID, its commitIndex and the term of each entry.
+    fn drawn(nodes: Vec<NodeCard>, max_width: f64) -> String {
         let view = ClusterView {
-            nodes: vec![node(1, 1, &[1, 1, 7]), node(2, 1, &[1])],
+            nodes,
             ..ClusterView::default()
         };
         let mut out = String::new();
@@ -247,8 +258,23 @@ mod tests {
             },
             &Colors::default(),
             0.0,
-            f64::INFINITY,
+            max_width,
         );
+        out
+    }
+
+    #[test]
+    fn a_log_that_ends_before_the_first_column_says_where() {
+        let out = drawn(vec![node(1, 4, &[1; 4]), node(2, 30, &[1; 30])], 960.0);
+        assert_eq!(out.matches("The log ends at").count(), 1);
+        assert!(out.contains("The log ends at index 4"));
+    }
+
+    #[test]
+    fn every_log_has_a_row_with_its_commit_index() {
+        // `node` takes the node's ID, its commitIndex and the term of each entry.
+        let nodes = vec![node(1, 1, &[1, 1, 7]), node(2, 1, &[1])];
+        let out = drawn(nodes, f64::INFINITY);
         // Four entries, two of them uncommitted (dashed), and two commitIndex bars.
         assert_eq!(out.matches("<rect").count(), 4);
         assert_eq!(out.matches("stroke-dasharray").count(), 2);

@@ -112,7 +112,7 @@ impl RangesProps {
         let target = map.name_of(migration.target);
         Some(html! {
             <p id="hand-over">
-                { format!("{phase_label}: {source} \u{2192} {target}") }
+                <span>{ format!("{phase_label}: {source} \u{2192} {target}") }</span>
                 <progress aria-label={phase_label} max={migration.keys.max(1).to_string()} value={migration.copied.to_string()} />
                 if self.is_editable && migration.phase == MigrationPhase::Copying {
                     { self.change_button("Abort", t!("ranges.abort"), Event::Change(RangeChange::Abort {})) }

@@ -263,3 +263,17 @@ async fn set_text(browser: &Browser, id: &str, value: &str) -> Result<()> {
     browser.script(&script).await?;
     Ok(())
 }
+
+#[tokio::test]
+async fn a_click_from_the_note_selects_the_new_link() -> Result<()> {
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    browser.click("#share-open").await?;
+    let note = browser.find("#share-remark").await?;
+    note.send_keys("Look here.").await?;
+    browser.click("#share-link").await?;
+    browser.wait_for_text("#remark", "Look here.").await?;
+    let is_selected = "const link = document.querySelector('#share-link:focus'); \
+        return link.selectionEnd - link.selectionStart === link.value.length";
+    browser.wait_for(is_selected).await?;
+    browser.ensure_no_console_errors().await
+}

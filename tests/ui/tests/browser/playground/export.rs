@@ -1,8 +1,8 @@
 //! Exporting images and events, and printing.
 
 use super::helpers::{
-    leader, open_playground, open_playground_with, open_tab, put, resize, share, speed_up,
-    wait_for_outcome,
+    NEXT_PAINT, leader, open_playground, open_playground_with, open_tab, put, resize, share,
+    speed_up, wait_for_outcome,
 };
 use anyhow::{Context, Result, ensure};
 use fantoccini::wd::{PrintConfiguration, PrintSize};
@@ -95,12 +95,14 @@ async fn image_caption_is_the_remark_or_last_fault() -> Result<()> {
 async fn events_export_as_text_json_and_shiviz() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     speed_up(&browser).await?;
-    leader(&browser).await?;
-    browser.press("Space").await?;
+    let leader = leader(&browser).await?;
+    put(&browser, 1, leader, "city", "Basel").await?;
+    wait_for_outcome(&browser, "Basel", "ok").await?;
+    browser.click("#play").await?;
+    browser.click("[data-action=crash]").await?;
     let directory = download_dir(&browser).await?;
     let text = download(&browser, directory.path(), "#export-text", "raftwerk.txt").await?;
     let text = String::from_utf8(text)?;
-    ensure!(text.contains("leader"), "{text}");
     let data = download(&browser, directory.path(), "#export-json", "raftwerk.json").await?;
     let data: Value = serde_json::from_slice(&data)?;
     let data = data.as_array().context("expected a list")?;
@@ -113,6 +115,11 @@ async fn events_export_as_text_json_and_shiviz() -> Result<()> {
     )
     .await?;
     let log = String::from_utf8(log)?;
+    for export in [&text, &json!(data).to_string(), &log] {
+        for part in ["leader", "put city=Basel", &format!("S{leader} crashes")] {
+            ensure!(export.contains(part), "no {part} in {export}");
+        }
+    }
     // Each event takes two lines: its description, and then its host and vector clock.
     ensure!(log.lines().count() == 2 * data.len());
     // ShiViz's default regular expression matches every event, and some clocks include other nodes.
@@ -168,11 +175,33 @@ async fn image_shows_each_entry_in_full() -> Result<()> {
     browser.ensure_no_console_errors().await
 }
 
+#[tokio::test]
+async fn image_shows_the_space_time_diagram_while_it_is_open() -> Result<()> {
+    let (mut browser, _server) = run_with_writes("", &[("city", "Basel")]).await?;
+    open_tab(&browser, "time").await?;
+    browser.find(".spacetime canvas[width]").await?;
+    let directory = download_dir(&browser).await?;
+    let svg = download(&browser, directory.path(), "#export-svg", "raftwerk.svg").await?;
+    let svg = String::from_utf8(svg)?;
+    ensure!(svg.contains("data:image/png") && svg.matches(">S5<").count() == 1);
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn state_column_counts_and_lists_the_other_keys() -> Result<()> {
+    let (mut browser, _server) = run_with_writes("", &[("a", "A1"), ("b", "B2")]).await?;
+    browser.click("#play").await?;
+    let state = ".log-state[title='a=A1\\a b=B2']";
+    browser.wait_for_text(state, "+1").await?;
+    browser.ensure_no_console_errors().await
+}
+
 /// Prints the page, and returns the PDF's text. A form feed ends each page.
 async fn printed_text(browser: &Browser, size: PrintSize) -> Result<String> {
     let options = PrintConfiguration::builder().size(size).build();
     let options = options.ok().context("invalid paper size")?;
-    let path = artifact("export-print.pdf");
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().join("print.pdf");
     std::fs::write(&path, browser.client.print(options).await?)?;
     let output = Command::new("pdftotext").arg(&path).arg("-").output()?;
     ensure!(output.status.success(), "{output:?}");
@@ -206,6 +235,27 @@ async fn printout_has_all_nine_logs_on_one_page() -> Result<()> {
     let paper = "dispatchEvent(new Event('beforeprint')); \
         return document.querySelector('#printout rect').getAttribute('fill')";
     ensure!(browser.script(paper).await? == "#ffffff");
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn printing_leaves_the_logs_where_they_were() -> Result<()> {
+    let values = Vec::from_iter((10..15).map(|number| format!("v{number}")));
+    let writes = Vec::from_iter(values.iter().map(|value| ("city", value.as_str())));
+    let (mut browser, _server) = run_with_writes("", &writes).await?;
+    let logs = "const logs = document.querySelector('.log-scroll'); return [logs.scrollLeft, logs.textContent]";
+    for scrolls_back in [false, true] {
+        if scrolls_back {
+            let scroll = "document.querySelector('.log-scroll').scrollLeft = 100";
+            browser.script(scroll).await?;
+            browser.find("#logs-latest").await?;
+        }
+        let before = browser.script(logs).await?;
+        printed_text(&browser, PrintSize::A4).await?;
+        browser.script(NEXT_PAINT).await?;
+        let after = browser.script(logs).await?;
+        ensure!(before[0] != 0 && after == before, "{before}, then {after}");
+    }
     browser.ensure_no_console_errors().await
 }
 
