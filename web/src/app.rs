@@ -14,6 +14,7 @@ mod feed;
 pub mod files;
 pub mod frame_loop;
 pub mod help;
+mod hidden_runs;
 mod keyboard;
 mod links;
 mod lock;
@@ -52,6 +53,7 @@ use lock::Lock;
 use overlays::Overlays;
 use panels::{Panels, Tab};
 use preferences::Preferences;
+use raftwerk_sim::Recording;
 use replay::Replays;
 use router::Router;
 use stage::StageState;
@@ -116,6 +118,8 @@ pub struct App {
     panels: Panels,
     /// The state of the live cluster's tabs.
     console: ConsoleState,
+    /// The user's own run, while the playground shows a copy of a range in its place.
+    own_run: Option<Recording>,
     replays: Replays,
     decisions: Decisions,
     /// Guards a real cluster against accidental changes.
@@ -146,6 +150,7 @@ impl Component for App {
             stage: StageState::default(),
             panels: Panels::load(),
             console: ConsoleState::default(),
+            own_run: None,
             replays: Replays::load(),
             decisions: Decisions::default(),
             lock: Lock::default(),
@@ -155,7 +160,11 @@ impl Component for App {
         app.overlays.host_notice = host.is_play_without_cluster();
         app.subscribe(ctx);
         default_actions::install();
-        app.open_url_state(ctx, UrlState::read(), EntryState::read());
+        let entry = EntryState::read();
+        if let Some(entry) = &entry {
+            app.restore_hidden_runs(entry);
+        }
+        app.open_url_state(ctx, UrlState::read(), entry);
         app.announce_replaced_cluster(ctx);
         app
     }

@@ -36,6 +36,9 @@ impl App {
                 if page == Page::Lessons {
                     self.router.bookmark = Default::default();
                 }
+                if matches!(page, Page::Glossary(_)) {
+                    self.router.bookmark.borrow_mut().glossary_query.clear();
+                }
                 self.visit(ctx, page);
             }
             Action::ShowAnswer(answer) => self.show_answer(ctx, answer),
@@ -72,8 +75,12 @@ impl App {
             Action::Restart => {
                 let current = self.shared.borrow().driver.history().setup().clone();
                 let Setup { nodes, seed, .. } = current;
-                // A lesson may have no client at all.
-                let clients = current.clients.max(default_clients(&current));
+                // A lesson chooses its clients for its script, and may have none.
+                let clients = if self.has_lesson() || current.clients == 0 {
+                    default_clients(&current)
+                } else {
+                    current.clients
+                };
                 self.execute(
                     ctx,
                     Action::NewRun {
@@ -331,7 +338,7 @@ impl App {
         }
         self.stage.names = Rc::default();
         self.stage.partition_side = None;
-        self.shared.borrow_mut().driver.restart(setup);
+        self.shared.borrow_mut().driver.restart_with_settings(setup);
         self.stage.selection = Selection::Nothing;
         self.overlays.toast = None;
         self.refresh_all_views();

@@ -115,6 +115,8 @@ pub struct Shared {
     pub replay: Option<Player>,
     /// The simulation of the sharded cluster, created on first use.
     sharded: OnceCell<Driver<Sharded>>,
+    /// The run that `sharded` begins with after a reload.
+    pub restored_ranges: Option<Link>,
     /// The ranges of the live cluster.
     pub remote: Remote,
     /// Whether the Ranges view is open.
@@ -163,6 +165,7 @@ impl Shared {
             live: None,
             replay: None,
             sharded: OnceCell::new(),
+            restored_ranges: None,
             remote: Remote::default(),
             shows_ranges: false,
             layer: SharedLayer::default(),
@@ -241,8 +244,14 @@ impl Shared {
     }
 
     pub fn sharded(&self) -> &Driver<Sharded> {
-        self.sharded
-            .get_or_init(|| Driver::of_link(&Link::free_play()))
+        let open = || Driver::of_link(self.restored_ranges.as_ref().unwrap_or(&Link::free_play()));
+        self.sharded.get_or_init(open)
+    }
+
+    /// The sharded run, if the user has one.
+    pub fn sharded_link(&self) -> Option<Link> {
+        let current = self.sharded.get().map(|driver| driver.link());
+        current.or_else(|| self.restored_ranges.clone())
     }
 
     pub fn sharded_mut(&mut self) -> &mut Driver<Sharded> {

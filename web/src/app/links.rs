@@ -17,11 +17,11 @@ use crate::model::page::{DisplayMode, Page};
 use crate::model::replicas::Replicas;
 use crate::model::{lessons, setup};
 use crate::pages::export::save;
+use crate::pages::learn::progress;
 use crate::source::host::Host;
 use crate::source::live::Live;
 use crate::source::live::replay::{AtEnd, Replay};
 use crate::source::ranges::link::Link;
-use crate::source::simulated::Driver;
 use raftwerk_wire::recording::ClusterRecording;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -86,12 +86,13 @@ impl App {
         if shows_local_file || self.router.is_loading_recording {
             return false;
         }
-        let (url, fits) = self.current_url_state().to_url(self.router.display_mode);
-        let entry = EntryState {
-            playing: self.playing(),
-            is_borrowed: self.shared.borrow().driver.is_borrowed(),
-            ranges: self.copied_ranges_token(),
-        };
+        let state = self.current_url_state();
+        let (url, fits) = state.to_url(self.router.display_mode);
+        let entry = self.entry_state(&state);
+        // The address may be opened again in a new tab, which has no `EntryState`.
+        if let Some(work) = self.shared.borrow().driver.own_work() {
+            progress::remember_work(work);
+        }
         self.router.address_bar.write(url, entry);
         let became_too_long = self.router.fits_in_url && !fits;
         if became_too_long {
@@ -121,10 +122,7 @@ impl App {
         entry: Option<EntryState>,
     ) {
         let playing = entry.as_ref().map(|entry| entry.playing);
-        let hidden_ranges = entry.as_ref().and_then(|entry| entry.ranges.as_deref());
-        if let Some(Ok(link)) = hidden_ranges.map(Link::from_token) {
-            self.shared.borrow_mut().set_sharded(Driver::of_link(&link));
-        }
+        self.set_own_run_aside();
         // `raftwerk check --open` serves its failed run as a file, which loads in the background.
         self.router.is_loading_recording = state.run == Some(RunSource::Check);
         if self.router.is_loading_recording {
@@ -135,7 +133,10 @@ impl App {
         let is_recorded = matches!(state.run, Some(RunSource::Recorded(_)));
         let mut warning = state.run.and_then(|run| self.open_run(run));
         if is_recorded && entry.is_none_or(|entry| entry.is_borrowed) {
-            self.shared.borrow_mut().driver.mark_borrowed();
+            self.shared
+                .borrow_mut()
+                .driver
+                .mark_borrowed(&progress::own_work());
         }
         self.stage.names = Rc::new(self.shared.borrow().driver.names());
         if let Some(playing) =

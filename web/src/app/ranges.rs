@@ -95,6 +95,9 @@ impl App {
         self.start_browser_history_entry(ctx);
         self.show_page(ctx, Page::Workspace);
         self.router.shows_ranges = open;
+        if open {
+            self.close_range_copy();
+        }
         self.stage.partition_side = None;
         self.stage.range_key = None;
         self.overlays.toast = None;
@@ -108,6 +111,7 @@ impl App {
     /// Returns a warning to show, if any.
     pub(super) fn open_ranges(&mut self, link: &Link, playing: Option<bool>) -> Option<String> {
         self.stage.range_key = None;
+        self.close_range_copy();
         // Pause the playground's single Raft group, which the Ranges view hides.
         self.shared.borrow_mut().driver.play(false);
         // A live cluster shows its own ranges, so the link's run is ignored.
@@ -215,13 +219,6 @@ impl App {
         self.overlays.toast = None;
         self.shared.borrow_mut().driver.replicas = replicas;
         self.refresh_all_views();
-    }
-
-    /// The token of the sharded run, if the playground shows a copy of one of its ranges.
-    pub(super) fn copied_ranges_token(&self) -> Option<String> {
-        let shared = self.shared.borrow();
-        let shows_copy = !self.router.shows_ranges && shared.driver.replicas.range().is_some();
-        shows_copy.then(|| shared.sharded().link().to_token())?
     }
 
     /// A notice that the playground shows a copy of a range's run, if it does.

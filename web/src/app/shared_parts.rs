@@ -100,6 +100,7 @@ impl App {
             Some(lesson) => html! {
                 <LessonStrip lesson={Rc::new(lesson)} playing={self.playing()}
                     earns_credit={self.router.shows_ranges || self.shared.borrow().driver.earns_credit()}
+                    is_borrowed={!self.router.shows_ranges && self.shared.borrow().driver.is_borrowed()}
                     links_terms={self.router.display_mode == DisplayMode::Normal}
                     display={self.display_options()} view={ViewProp(self.feed.snapshot.view.clone())}
                     dispatch={self.callbacks.dispatch.clone()} />

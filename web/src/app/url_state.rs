@@ -196,7 +196,9 @@ impl UrlState {
             _ => Page::Workspace,
         };
         // A text page needs no run. `Unknown` is kept anyway, because it carries an error message.
-        let starts_run = page.has_run() || matches!(run, RunSource::Unknown(_));
+        // Ranges hides the playground's run, and replaces it only if the link sets up another.
+        let keeps_run = ranges.is_some() && run == RunSource::New(Box::new(default_setup()));
+        let starts_run = page.has_run() && !keeps_run || matches!(run, RunSource::Unknown(_));
         UrlState {
             page,
             mode: if live { Mode::Live } else { Mode::Playground },
@@ -343,7 +345,9 @@ pub struct EntryState {
     pub playing: bool,
     /// Whether the run is someone else's work on a lesson or a challenge.
     pub is_borrowed: bool,
-    /// The token of the sharded run, while the URL holds only a copy of one of its ranges.
+    /// The token of the playground's own run, unless the URL has it.
+    pub run: Option<String>,
+    /// The token of the sharded run, if there is one and the URL does not have it.
     pub ranges: Option<String>,
 }
 

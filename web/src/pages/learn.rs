@@ -5,7 +5,7 @@ pub mod course;
 pub mod decision;
 pub mod figure;
 pub mod lesson_strip;
-mod progress;
+pub mod progress;
 pub mod rules;
 pub mod story;
 

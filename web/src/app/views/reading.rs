@@ -17,7 +17,7 @@ impl App {
                 if self.router.page == Page::Lessons {
                     <Learn lang={text::language()} bookmark={self.router.bookmark.clone()} dispatch={dispatch.clone()} />
                 } else if let Page::Glossary(target) = self.router.page {
-                    <Glossary lang={text::language()} {target} dispatch={dispatch.clone()} />
+                    <Glossary lang={text::language()} {target} bookmark={self.router.bookmark.clone()} dispatch={dispatch.clone()} />
                 } else if self.router.page == Page::Challenges {
                     <main key="challenges" class="sheet" tabindex="-1">{ course::challenges(dispatch) }</main>
                 } else if self.router.page == Page::Rules {

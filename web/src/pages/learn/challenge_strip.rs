@@ -19,6 +19,8 @@ pub struct ChallengeProps {
     pub lesson: Rc<LessonView>,
     /// The reader's progress.
     pub progress: ChallengeView,
+    /// Whether the run came with someone else's link or file.
+    pub is_borrowed: bool,
     /// The heading, as in a lesson.
     pub head: Html,
     /// Receives the reader's actions.
@@ -106,6 +108,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
                         if index < goals_reached { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
                     </li>
                 }) }</ol>
+                if solved && props.is_borrowed { <p class="soft borrowed">{ t!("challenge.borrowed") }</p> }
                 if let Some(miss) = near_miss {
                     <p class="near-miss"><b>{ t!("challenge.near_miss") }</b>{ " " }{ text(file, &miss.text) }</p>
                 }
@@ -113,8 +116,12 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
             </div>
             <div class="row" ref={buttons}>
                 if solved {
-                    <button id="challenge-link" class="primary" onclick={props.dispatch.reform(|_| Action::CopyLink)}>
-                        { t!("challenge.copy") }</button>
+                    if props.is_borrowed {
+                        <button id="lesson-try" class="primary" onclick={start_lesson(file.id.clone())}>{ t!("story.free_play") }</button>
+                    } else {
+                        <button id="challenge-link" class="primary" onclick={props.dispatch.reform(|_| Action::CopyLink)}>
+                            { t!("challenge.copy") }</button>
+                    }
                     if let Some(next) = next_challenge {
                         <button id="challenge-next" onclick={start_lesson(next.id.clone())}>{ t!("challenge.next") }</button>
                     }

@@ -11,6 +11,7 @@ pub use glossary::{Glossary, link_terms};
 use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::{Action, ReplayAction};
+use crate::model::answers::Answer;
 use crate::model::page::Page;
 use crate::pages::learn::{self, progress};
 use card::{Track, card};
@@ -39,11 +40,12 @@ fn next_open<'a>(entries: &'a [Entry], done: &[String]) -> Option<&'a Entry> {
         .find(|entry| !done.contains(&entry.id))
 }
 
-/// Where the reader left the Learn page, so that Back can return there.
+/// Where the reader left the Learn page and the glossary, so that Back can return there.
 #[derive(Default)]
 pub struct Bookmark {
     query: String,
     scroll_top: i32,
+    pub glossary_query: String,
     /// The chapter at which the story opens next, by its lesson's ID.
     pub chapter: Option<String>,
 }
@@ -119,7 +121,7 @@ pub fn Learn(props: &LearnProps) -> Html {
             </div>
             { search_status(found.as_ref().map(Vec::len)) }
             if let Some(found) = found {
-                { results(dispatch, &found, &done) }
+                { results(dispatch, &found, &done, None) }
             } else {
                 { for Track::PATH.map(|id| track(dispatch, id, &done)) }
                 { track(dispatch, Track::Extras, &done) }
@@ -147,10 +149,15 @@ fn search_status(count: Option<usize>) -> Html {
     html! { <p id="course-found" role="status">{ summary }</p> }
 }
 
-fn results(dispatch: &Callback<Action>, hits: &[Hit], done: &[String]) -> Html {
+fn results(
+    dispatch: &Callback<Action>,
+    hits: &[Hit],
+    done: &[String],
+    target: Option<&Answer>,
+) -> Html {
     let entries = card::all();
     let item = |hit: &Hit| match hit {
-        Hit::Answer(answer) => Some(glossary::answer_card(dispatch, answer, None)),
+        Hit::Answer(answer) => Some(glossary::answer_card(dispatch, answer, target)),
         Hit::Lesson(id) => {
             let entry = entries.iter().find(|entry| entry.id == *id)?;
             Some(card(dispatch, entry, done))

@@ -29,6 +29,9 @@ pub struct StripProps {
     /// Whether the run is the reader's own, with an answer to every question, right or not. Only then
     /// does the lesson count as completed.
     pub earns_credit: bool,
+    /// Whether the answers or the solution came with someone else's link or file.
+    #[prop_or_default]
+    pub is_borrowed: bool,
     /// Whether the lesson is a chapter of the story, which supplies its own title and navigation.
     #[prop_or_default]
     pub is_in_story: bool,
@@ -75,7 +78,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
     });
     if let Some(progress) = lesson.challenge {
         return html! {
-            <ChallengeStrip key={lesson.id.clone()} lesson={lesson.clone()} {progress}
+            <ChallengeStrip key={lesson.id.clone()} lesson={lesson.clone()} {progress} is_borrowed={props.is_borrowed}
                 head={head(props)} dispatch={props.dispatch.clone()} />
         };
     }
@@ -105,7 +108,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                         { question_view(props, question) }
                     }
                     if is_finished && !is_completed {
-                        <p class="soft unanswered">{ t!("lesson.unanswered") }</p>
+                        <p class="soft unanswered">{ if props.is_borrowed { t!("lesson.borrowed") } else { t!("lesson.unanswered") } }</p>
                     }
                     if let LessonStatus::Failed(reason) = &lesson.status {
                         <p class="soft">{ t!("lesson.stuck", why = reason) }</p>

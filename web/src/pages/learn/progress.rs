@@ -1,10 +1,13 @@
-//! The reader's progress: completed lessons, opened hints, and the place in each chapter of the story.
+//! The reader's progress: completed lessons, their own work, opened hints, and the place in each chapter of the story.
 
 use crate::base::browser::{store, stored};
 use raftwerk_sim::Recording;
 
 /// The local storage key for the completed lessons.
 const DONE_KEY: &str = "raftwerk-lessons";
+/// The key for the reader's answers and attempts, and how many of the latest it keeps.
+const WORK_KEY: &str = "raftwerk-work";
+const MAX_WORK: usize = 1_000;
 
 /// The IDs of the lessons completed in this browser.
 pub fn completed_ids() -> Vec<String> {
@@ -19,6 +22,25 @@ pub fn mark_completed(id: &str) {
     if !ids.iter().any(|done| done == id) {
         ids.push(id.to_string());
         store(DONE_KEY, Some(&ids.join(" ")));
+    }
+}
+
+/// Identifies the answers and attempts made in this browser, oldest first. A link with one of them is
+/// the reader's own.
+pub fn own_work() -> Vec<u32> {
+    let stored = stored(WORK_KEY).unwrap_or_default();
+    stored.split(' ').flat_map(str::parse).collect()
+}
+
+pub fn remember_work(work: u32) {
+    let mut all = own_work();
+    if !all.contains(&work) {
+        all.push(work);
+        let latest = all[all.len().saturating_sub(MAX_WORK)..].iter();
+        store(
+            WORK_KEY,
+            Some(&Vec::from_iter(latest.map(u32::to_string)).join(" ")),
+        );
     }
 }
 

@@ -138,6 +138,36 @@ impl Driver {
         *self = next;
     }
 
+    /// Starts a new run with the network quality and the timeouts that the user has set in this one.
+    /// They are its first actions, so that links record them and Reset undoes them.
+    pub fn restart_with_settings(&mut self, setup: Setup) {
+        let is_own_run = self.model.lesson.is_none() && self.replicas.range().is_none();
+        let old = self.complete_view().settings.filter(|_| is_own_run);
+        self.restart(setup);
+        let Some((old, new)) = old.zip(self.complete_view().settings) else {
+            return;
+        };
+        let link = |ends, quality| SimAction::Link {
+            ends,
+            quality: Some(quality),
+        };
+        let mut changes = Vec::new();
+        if old.timeouts_changed {
+            changes.push(SimAction::Timeouts(Some(old.timeouts)));
+        }
+        if old.links_changed && old.links != new.links {
+            changes.push(link(None, old.links));
+        }
+        for (ends, quality) in old.link_overrides {
+            changes.push(link(Some(ends), quality));
+        }
+        for change in changes {
+            // The simulator rejects a link to a node that the new run lacks.
+            let _ = self.history.act(change, 0);
+        }
+        self.refresh();
+    }
+
     /// Explains why playback cannot continue, once the run has reached its maximum length.
     #[must_use]
     pub fn limit_notice(&self) -> Option<String> {

@@ -8,6 +8,8 @@ use crate::model::action::LessonCommand;
 use crate::model::lessons;
 use raftwerk_sim::Setup;
 use raftwerk_sim::scenario::{Advance, Lesson, LessonView, ScenarioFile};
+use raftwerk_wire::record::checksum;
+use serde_json::json;
 use std::sync::Arc;
 
 /// The speedup of the Skip button. The longest gap between captions then takes a quarter of a
@@ -94,22 +96,37 @@ impl Driver {
         Some(lesson.view(&self.history, text::language()))
     }
 
-    /// Notes that the run is someone else's, if it already has their answers, their actions in a
-    /// challenge, or the lesson's end. The reader's own action in an open challenge undoes that.
-    pub fn mark_borrowed(&mut self) {
-        let Some(lesson) = &self.model.lesson else {
-            return;
-        };
+    /// Identifies the work in this run: the actions in a challenge, or a lesson's answers and whether
+    /// it is finished. `None` if there is none yet.
+    fn work(&self) -> Option<u32> {
+        let lesson = self.model.lesson.as_ref()?;
         let history = &self.history;
-        self.model.is_borrowed = match lesson.view(history, text::language()).challenge {
+        let saved = lesson.progress(history)?;
+        let work = match lesson.view(history, text::language()).challenge {
             Some(progress) => {
-                history.branches().len() > 1
-                    || (progress.start..history.end()).any(|at| history.action_at(at).is_some())
+                let branches = history.recording().branches;
+                let actions = Vec::from_iter(branches.iter().flat_map(|branch| &branch.actions));
+                let has_acted = actions.iter().any(|action| action.event > progress.start);
+                has_acted.then(|| json!([saved.lesson, actions]))?
             }
-            None => lesson
-                .progress(history)
-                .is_some_and(|saved| saved.is_finished || !saved.answers.is_empty()),
+            None if saved.is_finished || !saved.answers.is_empty() => {
+                json!([saved.lesson, saved.answers, saved.is_finished])
+            }
+            None => return None,
         };
+        Some(checksum(work.to_string().as_bytes()))
+    }
+
+    /// Identifies the work in this run, if the reader has done it.
+    #[must_use]
+    pub fn own_work(&self) -> Option<u32> {
+        self.work().filter(|_| !self.model.is_borrowed)
+    }
+
+    /// Notes that an opened run is someone else's, if it has work that is not among the reader's
+    /// [`Driver::own_work`]. The reader's own action in an open challenge undoes that.
+    pub fn mark_borrowed(&mut self, own_work: &[u32]) {
+        self.model.is_borrowed = self.work().is_some_and(|work| !own_work.contains(&work));
     }
 
     /// See [`Driver::mark_borrowed`].

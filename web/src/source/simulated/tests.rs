@@ -103,7 +103,7 @@ fn only_the_readers_own_work_earns_credit() {
     let opened = |author: &Driver| {
         let mut driver = playground();
         assert_eq!(driver.open(&author.recording()), None);
-        driver.mark_borrowed();
+        driver.mark_borrowed(&[]);
         driver
     };
     let choose = LessonCommand::ChooseAnswer(0);
@@ -113,6 +113,12 @@ fn only_the_readers_own_work_earns_credit() {
     student.handle_lesson_command(&choose).unwrap();
     assert!(student.earns_credit());
     assert!(!opened(&student).earns_credit());
+    let is_own_in_a_new_tab = |author: &Driver| {
+        let mut driver = opened(author);
+        driver.mark_borrowed(author.own_work().as_slice());
+        driver.earns_credit()
+    };
+    assert!(is_own_in_a_new_tab(&student));
 
     author = Driver::of_lesson("two-crowns").unwrap();
     author.act(SimAction::Isolate(1)).unwrap();
@@ -127,7 +133,9 @@ fn only_the_readers_own_work_earns_credit() {
         author.forward();
     }
     assert!(author.earns_credit());
+    assert!(is_own_in_a_new_tab(&author));
     let mut viewer = opened(&author);
+    assert_eq!(viewer.own_work(), None);
     viewer.act(SimAction::Heal).unwrap();
     assert!(!viewer.earns_credit(), "the challenge was already solved");
     viewer.seek(viewer.lesson().unwrap().challenge.unwrap().start);
@@ -171,4 +179,29 @@ fn a_lease_read_is_sent_only_if_leases_are_on() {
         let mut driver = Driver::new(with_switches(default_setup(), switches));
         assert_eq!(Cluster::intervene(&mut driver, &read).is_ok(), lease_reads);
     }
+}
+
+#[test]
+fn a_new_run_keeps_the_network_and_timeouts_but_no_fault() {
+    let mut driver = playground();
+    let settings = |driver: &Driver| driver.complete_view().settings.unwrap();
+    let mut quality = settings(&driver).links;
+    for (ends, loss) in [(None, 100_000), (Some((1, 2)), 200_000), (Some((1, 5)), 0)] {
+        quality.loss_per_million = loss;
+        let quality = Some(quality);
+        driver.act(SimAction::Link { ends, quality }).unwrap();
+    }
+    let mut timeouts = settings(&driver).timeouts;
+    timeouts.election_max *= 2;
+    driver.act(SimAction::Timeouts(Some(timeouts))).unwrap();
+    driver.act(SimAction::Isolate(1)).unwrap();
+    let mut expected = settings(&driver);
+    let mut setup = driver.history().setup().clone();
+    driver.restart_with_settings(setup.clone());
+    assert_eq!(settings(&driver), expected);
+    assert!(driver.view().cuts.is_empty());
+    setup.nodes = 3;
+    driver.restart_with_settings(setup);
+    expected.link_overrides.pop();
+    assert_eq!(settings(&driver), expected);
 }

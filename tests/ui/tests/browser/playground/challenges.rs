@@ -3,7 +3,7 @@
 use super::helpers::{open_stage, open_url, reload, script_text, speed_up};
 use super::lessons::finish_lesson;
 use anyhow::{Result, ensure};
-use raftwerk_tests::Viewport;
+use raftwerk_tests::{Browser, Viewport};
 
 #[tokio::test]
 async fn feed_omits_the_set_up_of_a_challenge() -> Result<()> {
@@ -29,10 +29,14 @@ async fn solved_challenge_can_be_shared() -> Result<()> {
     browser.wait_for("return !!window.copied").await?;
     let completed = "return localStorage['raftwerk-lessons']";
     ensure!(browser.script(completed).await? == "two-crowns");
-    let link = script_text(&browser, "localStorage.clear(); return copied").await?;
-    browser.goto("about:blank").await?;
+    let link = script_text(&browser, "return copied").await?;
+    browser.ensure_no_console_errors().await?;
+    drop(browser);
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&link).await?;
-    browser.find(".challenge[data-standing=solved]").await?;
+    browser
+        .wait_for_text(".borrowed", "shared with you")
+        .await?;
     // The solution stays someone else's in the viewer's own browser history.
     browser.press(",").await?;
     browser.wait_for("return history.state !== null").await?;
@@ -40,6 +44,10 @@ async fn solved_challenge_can_be_shared() -> Result<()> {
     browser.find(".challenge").await?;
     browser.press("End").await?;
     browser.find(".challenge[data-standing=solved]").await?;
+    browser.click("#lesson-try").await?;
+    browser.find(".challenge[data-standing=going]").await?;
+    browser.script("history.back()").await?;
+    browser.find(".borrowed").await?;
     browser.click("#challenge-next").await?;
     browser.wait_for_text("#lesson h2", "Stop four").await?;
     browser

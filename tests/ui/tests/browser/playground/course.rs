@@ -1,6 +1,6 @@
 //! The Learn and Challenges pages, and the story's sliders.
 
-use super::helpers::{open_url, set_field};
+use super::helpers::{open_url, script_text, set_field};
 use super::lessons::{ADVANCE_LESSON, finish_lesson};
 use anyhow::Result;
 use raftwerk_tests::Viewport;
@@ -129,9 +129,38 @@ async fn glossary_can_be_searched() -> Result<()> {
     browser
         .find("#course-results > [data-answer=quorum]")
         .await?;
+    browser.click("[data-answer=quorum] a").await?;
+    browser.find("#lesson").await?;
+    browser.script("history.back()").await?;
+    browser
+        .find("#course-results > [data-answer=quorum][aria-current]")
+        .await?;
     set_field(&browser, "course-search", "").await?;
     browser
         .find("#glossary .answers [data-answer=stale-read]")
         .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn a_students_own_address_in_a_new_tab_still_counts() -> Result<()> {
+    let (mut browser, _server) = open_url(Viewport::DESKTOP, "?lesson=vote-once").await?;
+    browser.find("#lesson").await?;
+    let has_question = "if (document.querySelector('#lesson .ask button')) return true;";
+    browser
+        .wait_for(&format!("{has_question} {ADVANCE_LESSON}"))
+        .await?;
+    browser.click("#lesson .ask button").await?;
+    browser.click("#share-open").await?;
+    let has_answer =
+        "return location.hash === new URL(document.getElementById('share-link').value).hash";
+    browser.wait_for(has_answer).await?;
+    let address = script_text(&browser, "return location.href").await?;
+    browser.goto("about:blank").await?;
+    browser.goto(&address).await?;
+    browser.find("#lesson .ask [aria-pressed=true]").await?;
+    finish_lesson(&browser).await?;
+    let is_completed = "return localStorage['raftwerk-lessons'] === 'vote-once'";
+    browser.wait_for(is_completed).await?;
     browser.ensure_no_console_errors().await
 }

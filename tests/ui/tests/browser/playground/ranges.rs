@@ -550,3 +550,61 @@ async fn reload_with_an_open_range_keeps_the_sharded_run() -> Result<()> {
     browser.find("[data-group=zoo]").await?;
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn both_runs_survive_an_opened_range_back_and_reloads() -> Result<()> {
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    browser.press("1").await?;
+    browser.press("x").await?;
+    let own_run = "[data-node='1'][data-condition=crashed]";
+    browser.find(own_run).await?;
+    browser.click("#ranges-open").await?;
+    browser.click("#tab-manage").await?;
+    set_field(&browser, "range-name", "zoo").await?;
+    set_field(&browser, "range-from", "z").await?;
+    browser.click("#range-add").await?;
+    browser.find("[data-group=zoo]").await?;
+    let reload_at = async |query: &str| {
+        let is_written = format!("return location.search.includes('{query}')");
+        browser.wait_for(&is_written).await?;
+        reload(&browser).await
+    };
+    for way_back in ["button", "reload", "back"] {
+        browser.click("#group-open").await?;
+        browser.find("#range-notice").await?;
+        if way_back == "reload" {
+            reload_at("group=").await?;
+        }
+        if way_back == "back" {
+            browser.script("history.back()").await?;
+        } else {
+            browser.click("#range-notice button").await?;
+        }
+        browser.find("[data-group=zoo]").await?;
+        if way_back == "reload" {
+            reload_at("ranges").await?;
+        }
+        browser.click("#ranges-close").await?;
+        browser.find(own_run).await?;
+        if way_back == "reload" {
+            reload_at("mode=playground").await?;
+        }
+        browser.click("#ranges-open").await?;
+        browser.find("[data-group=zoo]").await?;
+    }
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn a_migration_can_be_aborted_on_a_phone_in_german() -> Result<()> {
+    let (mut browser, _server) = open_paused().await?;
+    choose_language(&browser, "de").await?;
+    browser.click("[data-group=orders] .frame").await?;
+    browser.click("[data-do=Split]").await?;
+    press_until(&browser, ".", "document.querySelector('[data-do=Abort]')").await?;
+    super::helpers::resize(&browser, 390, 664).await?;
+    let is_whole = "return document.querySelector('[data-do=Abort]').getBoundingClientRect().right \
+        <= document.querySelector('#hand-over').getBoundingClientRect().right + 1";
+    browser.wait_for(is_whole).await?;
+    browser.ensure_no_console_errors().await
+}

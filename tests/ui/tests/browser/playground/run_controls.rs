@@ -168,3 +168,26 @@ async fn link_controls_work_on_phone() -> Result<()> {
     browser.click("#link-back").await.ok();
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn new_run_keeps_the_clients_and_the_network() -> Result<()> {
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    browser.click("#settings-open").await?;
+    set_field(&browser, "set-clients", "1").await?;
+    browser.click("#settings-open").await?;
+    browser.click("#knobs-network summary").await?;
+    set_field(&browser, "links-lost", "100000").await?;
+    browser
+        .wait_for_text("#knobs-network summary", "10")
+        .await?;
+    browser.press("1").await?;
+    browser.press("x").await?;
+    browser.find("[data-condition=crashed]").await?;
+    browser.click("#new-run").await?;
+    browser.find("[data-node='1'][data-condition=up]").await?;
+    browser.click("#settings-open").await?;
+    let is_kept = "return document.getElementById('set-clients')?.value === '1' \
+        && document.getElementById('links-lost')?.value === '100000'";
+    browser.wait_for(is_kept).await?;
+    browser.ensure_no_console_errors().await
+}

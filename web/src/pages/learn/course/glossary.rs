@@ -1,8 +1,9 @@
 //! The Glossary page, the card that shows a definition or an answer, and links to it from captions.
 
 use super::card::topic_name;
-use super::{results, search, search_field, search_status};
+use super::{Bookmark, results, search, search_field, search_status};
 use crate::base::browser;
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::answers::{self, Answer, Section};
@@ -19,15 +20,21 @@ pub struct GlossaryProps {
     pub lang: &'static str,
     /// The entry to scroll to.
     pub target: Option<&'static Answer>,
+    pub bookmark: Handle<Bookmark>,
     pub dispatch: Callback<Action>,
 }
 
 /// The terms in alphabetical order, and then the questions by topic. A search replaces them.
 #[function_component]
 pub fn Glossary(props: &GlossaryProps) -> Html {
-    let query = use_state(String::new);
+    let query = props.bookmark.borrow().glossary_query.clone();
     let found = (!query.trim().is_empty()).then(|| search::find(&query));
-    let set_query = query.setter();
+    let redraw = use_force_update();
+    let bookmark = props.bookmark.clone();
+    let set_query = Callback::from(move |query| {
+        bookmark.borrow_mut().glossary_query = query;
+        redraw.force_update();
+    });
     use_effect_with(props.target, |_| {
         if let Some(target) = browser::find(".answer[aria-current]") {
             target.scroll_into_view();
@@ -51,10 +58,10 @@ pub fn Glossary(props: &GlossaryProps) -> Html {
         <main class="sheet" tabindex="-1"><div id="glossary" class="course">
             <h1>{ t!("glossary.title") }</h1>
             <p class="lead">{ t!("glossary.about") }</p>
-            <div class="lookup">{ search_field(&query, Callback::from(move |query| set_query.set(query))) }</div>
+            <div class="lookup">{ search_field(&query, set_query) }</div>
             { search_status(found.as_ref().map(Vec::len)) }
             if let Some(found) = found {
-                { results(&props.dispatch, &found, &progress::completed_ids()) }
+                { results(&props.dispatch, &found, &progress::completed_ids(), props.target) }
             } else {
                 { for answers::sections().iter().map(section) }
             }
