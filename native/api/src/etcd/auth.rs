@@ -166,8 +166,11 @@ pub fn permission(message: Option<authpb::Permission>) -> Result<Permission, Sta
     const MISSING: Status = Code::InvalidArgument.with_static("etcdserver: permission not given");
     let message = message.ok_or(MISSING)?;
     let right = access_level(message.perm_type).ok_or(MISSING)?;
-    // etcd 3.5 also rejects this: without a key, the interval would start before all keys.
-    if message.key.is_empty() {
+    // etcd 3.5 also rejects these. Without a key, the interval would start before all keys. An empty
+    // end selects one key, and a NUL byte means no upper bound.
+    let covers_no_key =
+        !matches!(message.range_end[..], [] | [0]) && message.range_end <= message.key;
+    if message.key.is_empty() || covers_no_key {
         return Err(Code::InvalidArgument.with_static("etcdserver: invalid auth management"));
     }
     let key = message.key.into();

@@ -30,6 +30,8 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     ("/v1/chaos?everywhere=", r#"{"fault":"heal"}"#, "true or false"),
     ("/v3/kv/deleterange", r#"{"range_end":"AA=="}"#, "key is not provided"),
     ("/v3/auth/role/grant", r#"{"name":"r","perm":{"range_end":"AA=="}}"#, "invalid auth management"),
+    ("/v3/auth/role/grant", r#"{"name":"r","perm":{"key":"Yg==","range_end":"YQ=="}}"#, "invalid auth management"),
+    ("/v3/auth/role/grant", r#"{"name":"r","perm":{"key":"YQ==","range_end":"YQ=="}}"#, "invalid auth management"),
     ("/v3/kv/txn", r#"{"note":1,"compare":[{"key":"YQ==","result":"GRATER"}]}"#, "GRATER"),
 ];
 
