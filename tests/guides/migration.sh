@@ -98,6 +98,11 @@ in_etcd user grant-role root root
 in_etcd user add ada:secret
 in_etcd role add shop
 in_etcd role grant-permission shop readwrite shop/ --prefix
+# etcd now keeps two grants for one interval, which a restore merges.
+for right in read readwrite; do
+  in_etcd role grant-permission shop $right news
+  in_etcd role grant-permission shop $right news --prefix
+done
 in_etcd user grant-role ada shop
 in_etcd auth enable
 export ETCDCTL_USER=root:secret RAFTWERK_USER=root:secret
