@@ -148,7 +148,7 @@ impl BackupFile {
     }
 
     /// Whether it is the backup of one prefix or range.
-    pub fn is_partial(&self) -> bool {
+    fn is_partial(&self) -> bool {
         let header = &self.preamble.header;
         !header.prefix.is_empty() || !header.range.is_empty()
     }

@@ -126,7 +126,7 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
         wants_keys_only || flags.client_flags.range.is_some() || !file.enables_authentication();
     if leaves_authentication_unchanged {
         let is_accepted = flags.keys_only || flags.allow_public;
-        exposure.check(&file, is_accepted, CONSENT_FLAGS)?;
+        exposure.check(is_accepted, CONSENT_FLAGS)?;
     }
     let file = matching_store.unwrap_or(&file);
     let mut output = if matching_store.is_some() && !wants_keys_only {
@@ -244,7 +244,7 @@ async fn full_or_merge(
     // A merge does not bring back the backup's users.
     if flags.client_flags.range.is_none() && file.enables_authentication() {
         let remedy = "--keys-only. Only an empty cluster gets the backup's users";
-        exposure.check(file, flags.allow_public, remedy)?;
+        exposure.check(flags.allow_public, remedy)?;
     }
     let targets = targets(endpoints, file, flags).await?;
     let no_prefix: Arc<[u8]> = Arc::default();

@@ -289,7 +289,11 @@ async fn released_backups_restore() {
             let recorded = recorded(&fixture);
             let new_cluster_id = "beef";
             let mut node = Node::start(new_cluster_id, |_| {}).await;
-            node.run_with_file("restore", Some(&fixture.with_extension("backup")));
+            let line = match has_full_backups {
+                true => "restore",
+                false => "restore --allow-public",
+            };
+            node.run_with_file(line, Some(&fixture.with_extension("backup")));
             if has_full_backups {
                 node.check(&recorded).await;
                 continue;

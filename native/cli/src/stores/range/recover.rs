@@ -94,7 +94,7 @@ pub async fn recover(endpoints: &Endpoints, flags: &RecoverFlags) -> Result<Outp
     };
     if let RecoverySource::Backup(file) = &data {
         let exposure = Exposure::of(endpoints, file).await?;
-        exposure.check(file, flags.allow_public, "--allow-public")?;
+        exposure.check(flags.allow_public, "--allow-public")?;
     }
     let view = view_after_elections(endpoints, name).await?;
     let range = range_of(&view, name)?;

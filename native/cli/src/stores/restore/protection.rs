@@ -45,17 +45,14 @@ impl Exposure {
     /// flags that set `is_accepted`.
     ///
     /// An interrupted restore leaves public keys too, so call this before the first write.
-    pub fn check(self, file: &BackupFile, is_accepted: bool, remedy: &str) -> Result<(), Failure> {
+    pub fn check(self, is_accepted: bool, remedy: &str) -> Result<(), Failure> {
         let problem = match self {
             Exposure::Unchanged => return Ok(()),
             Exposure::Public if !is_accepted => {
                 "the backup's keys require authentication, but this would restore them without users"
             }
-            // If the exposure is unknown, only a backup of a prefix or range needs consent. A
-            // complete backup can have an unknown exposure only in the old format 1. It gets just a
-            // warning, so that existing restore commands keep working.
-            Exposure::Unknown if !is_accepted && file.is_partial() => {
-                "this backup of a prefix or range does not record whether its keys required authentication"
+            Exposure::Unknown if !is_accepted => {
+                "this backup does not record whether its keys required authentication"
             }
             Exposure::Public => {
                 print_stderr(NOW_PUBLIC);
