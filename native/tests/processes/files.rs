@@ -277,7 +277,14 @@ fn export_from_a_backup_equals_the_export_of_that_time() {
     ] {
         run(&cluster, 0, line);
     }
-    let lines = ["export a/", "export --range high", "export --range main"];
+    assert!(run(&cluster, 1, "export a/ --from saved").contains("--range high"));
+    // The key outside the bounds of its range does not have this prefix.
+    let lines = [
+        "export a/n",
+        "export a/l",
+        "export --range high",
+        "export --range main",
+    ];
     let exports = lines.map(|line| run(&cluster, 0, line));
     assert!(exports[0].ends_with("exported 2 keys; skipped 1 key with a lease\n"));
     run(&cluster, 0, "backup part --prefix a/b");

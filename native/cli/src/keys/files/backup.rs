@@ -3,13 +3,14 @@
 use super::connection::Connection;
 use crate::base::output::{Failure, print_stderr};
 use crate::client::backup_file::BackupFile;
-use raftwerk_bulk::{Export, Found, Stored};
+use raftwerk_bulk::{Export, Found, Stored, escape_key};
 use raftwerk_disk::backup::BackupError;
 use raftwerk_kv::Keys;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, range_keys};
 use std::path::Path;
 
-/// Exports the keys that an export from the backup's cluster would have found.
+/// Exports the backup's keys with this prefix, and fails instead of omitting one.
 pub async fn export(
     connection: &Connection<'_>,
     path: &Path,
@@ -35,19 +36,37 @@ pub async fn export(
     for (store, visible) in stores(&file, range)? {
         let mut reader = store.read().map_err(unreadable)?;
         while let Some(item) = reader.next_key().map_err(unreadable)? {
-            if item.key.starts_with(prefix) && visible.iter().any(|keys| keys.contains(&item.key)) {
+            if !item.key.starts_with(prefix) {
+                continue;
+            }
+            let is_leased = item.lease != 0;
+            if visible.iter().any(|keys| keys.contains(&item.key)) {
                 let stored = Stored {
                     value: item.value[..].into(),
                     revision: item.mod_revision,
-                    is_leased: item.lease != 0,
+                    is_leased,
                 };
                 let inserted = found.insert(item.key[..].into(), stored);
                 inserted.map_err(|err| connection.failure(&err))?;
+            } else if !is_leased {
+                return Err(out_of_bounds(&store.preamble.header.range, &item.key));
             }
         }
     }
     let export = raftwerk_bulk::export_found(connection, prefix, found).await;
     export.map_err(|err| connection.failure(&err))
+}
+
+/// Another range may have a key of the same name, so one file cannot hold both.
+fn out_of_bounds(range: &str, key: &[u8]) -> Failure {
+    let range = escape_key(range.as_bytes());
+    let detail = format!(
+        "range {range} has keys with this prefix outside its bounds, such as \"{}\". Nothing was \
+         exported. Export one range at a time, with --range {range} and --range main; `raftwerk \
+         inspect` lists all ranges",
+        escape_key(key)
+    );
+    Failure::new(ErrorKind::AcrossRanges.name(), detail)
 }
 
 /// The stores to read, each with its visible keys. A range may hold keys outside its bounds, which
