@@ -63,7 +63,7 @@ async fn print_leader(endpoints: &Endpoints, flags: &ElectFlags) -> Result<u8, F
         queue.observe(print).await?;
         return Ok(0);
     }
-    let Some(leader) = queue.contenders().await?.into_iter().next() else {
+    let Some(leader) = queue.owner().await? else {
         let name = escape_bytes(flags.name.as_bytes());
         let detail = format!("the election {name} has no leader");
         return Err(Failure::new(ErrorKind::NotFound.name(), detail));

@@ -42,9 +42,9 @@ Examples:
   raftwerk lock nightly --wait 0 -- ./backup.sh    # skip if already locked
 
 Contenders are served in arrival order. As in etcd, each one creates the key NAME/LEASE, with its
-lease ID in hexadecimal, so do not store other keys or locks under NAME/. Without COMMAND, raftwerk
-prints the key once it has the lock, and holds the lock until Ctrl-C or SIGTERM. With COMMAND, its
-output is passed through, and --json applies only to errors from raftwerk.
+lease ID in hexadecimal. Any other key under NAME/ that is ahead in the queue is an error. Without
+COMMAND, raftwerk prints the key once it has the lock, and holds the lock until Ctrl-C or SIGTERM. With
+COMMAND, its output is passed through, and --json applies only to errors from raftwerk.
 
 The lock is released once COMMAND and its descendants have exited, except daemons that start their own
 session. COMMAND inherits the terminal, open files and ignored signals, and other signals are forwarded

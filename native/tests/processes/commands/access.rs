@@ -146,15 +146,18 @@ fn an_election_observer_survives_a_password_change() {
     for change in ["add-user ada old", "grant ada root"] {
         as_root(&cluster, &format!("access {change}"));
     }
-    // An election's leader is the oldest key under its prefix, and the observer prints its value.
-    as_root(&cluster, "put web/b first");
+    for lease in [0xa, 0xb] {
+        as_root(&cluster, &format!("lease grant 600 --id {lease}"));
+    }
+    // An election's leader is the oldest contender, and the observer prints its value.
+    as_root(&cluster, "put web/b first --lease 11");
     let args = ["elect", "web", "--listen", "--user", "ada:old"];
     let observer = Running::start(command(&cluster, &[1], &args));
     assert_eq!(observer.line(), "first");
     as_root(&cluster, "access set-password ada new");
-    as_root(&cluster, "put web/a second");
+    as_root(&cluster, "put web/a second --lease 10");
     for (change, leader) in [
-        ("put web/b proclaimed", "proclaimed"),
+        ("put web/b proclaimed --lease 11", "proclaimed"),
         ("del web/b", "second"),
         ("del web/a", ""),
     ] {

@@ -110,21 +110,3 @@ fn the_most_informative_error_wins() {
         );
     }
 }
-
-#[test]
-fn lock_held_in_another_range_is_not_acquired() {
-    let (status, text) = run_against("lock job --range top", |request| {
-        // An earlier release could leave a lock's holder in the range `top` after a split had moved
-        // the lock's keys elsewhere. The mock imitates that: it reports that `top` does not own the
-        // lock's keys, yet lists the holder `job/7` if the request selects a range.
-        if request.starts_with("GET /v1/kv/") {
-            return error(ErrorKind::WrongRange, "");
-        }
-        let holder = json!({"key": "job/7", "value": "", "lossy": false,
-            "create_revision": 2, "mod_revision": 2, "version": 1});
-        let items = Vec::from_iter(request.contains("raftwerk-range").then_some(holder));
-        let page = json!({"items": items, "more": false, "revision": 2});
-        Some((200, page.to_string()))
-    });
-    assert!(status == 1 && text.contains("job/7 holds"), "{text}");
-}

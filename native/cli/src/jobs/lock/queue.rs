@@ -86,10 +86,7 @@ impl Queue {
             // The selected range rejects the key, so it is not a separate store. The lock is in the
             // range whose bounds cover its keys.
             Err(failure) if failure.server_error == Some(ErrorKind::WrongRange) => {
-                return self
-                    .reject_hidden_contenders(selected_endpoints)
-                    .await
-                    .map(|()| false);
+                return Ok(false);
             }
             Err(failure) if failure.server_error != Some(ErrorKind::NotFound) => {
                 return Err(failure);
@@ -115,37 +112,6 @@ impl Queue {
                     .range()
                     .is_some_and(|range| range != owner))
             }
-        }
-    }
-
-    /// Fails if the selected range has a contender for this lock that the owning range does not
-    /// list. After a split had moved the lock's keys away, an earlier release could still put a
-    /// contender in the selected range. That contender may believe that it holds the lock.
-    async fn reject_hidden_contenders(
-        &self,
-        selected_endpoints: &Endpoints,
-    ) -> Result<(), Failure> {
-        let routed_by_key = self.contenders().await?;
-        let selected_queue = Queue {
-            endpoints: selected_endpoints.clone(),
-            prefix: self.prefix.clone(),
-        };
-        let in_selected_range = match selected_queue.contenders().await {
-            Err(failure) if failure.server_error == Some(ErrorKind::WrongRange) => return Ok(()),
-            in_selected_range => in_selected_range?,
-        };
-        match in_selected_range
-            .iter()
-            .find(|item| !routed_by_key.contains(item))
-        {
-            Some(hidden) => Err(Failure::new(
-                "locked",
-                format!(
-                    "{} holds this lock outside the selected range's bounds; retry once it is released",
-                    escape_bytes(hidden.key.as_bytes())
-                ),
-            )),
-            None => Ok(()),
         }
     }
 
@@ -242,7 +208,7 @@ impl Queue {
     /// The contenders, starting with the lock's owner. A long queue is read in pages, which may have
     /// different revisions. That is harmless, because a contender that joins between two pages
     /// ranks after all others.
-    pub async fn contenders(&self) -> Result<Vec<Item>, Failure> {
+    async fn contenders(&self) -> Result<Vec<Item>, Failure> {
         Ok(self.list().await?.items)
     }
 
@@ -267,6 +233,37 @@ impl Queue {
         Ok(list)
     }
 
+    /// The contender that owns the lock.
+    pub async fn owner(&self) -> Result<Option<Item>, Failure> {
+        Ok(self.owner_in(&self.list().await?)?.cloned())
+    }
+
+    fn owner_in<'a>(&self, list: &'a ListPage) -> Result<Option<&'a Item>, Failure> {
+        let first = list.items.first();
+        first
+            .map(|item| self.check_contender(item).map(|()| item))
+            .transpose()
+    }
+
+    /// Fails unless a key is named after its own lease. Any other key may never leave the queue. It
+    /// cannot be skipped either, because etcd's clients would still take it for the owner.
+    fn check_contender(&self, item: &Item) -> Result<(), Failure> {
+        let key = key_of(item)?;
+        if item
+            .lease
+            .is_some_and(|lease| names_lease(key.trim_prefix(&self.prefix[..]), lease))
+        {
+            return Ok(());
+        }
+        let detail = format!(
+            "the key {} is no contender, but blocks this name because it starts with {}. Choose \
+             another name, or move the key",
+            escape_bytes(&key),
+            escape_bytes(&self.prefix)
+        );
+        Err(Failure::new("not_a_contender", detail))
+    }
+
     /// Waits until a key owns the lock, and returns its item. `on_wait` is called before each wait.
     pub async fn wait_for_turn(
         &self,
@@ -289,6 +286,9 @@ impl Queue {
             let own_position = own_position.ok_or_else(|| {
                 Failure::new("lock_lost", "the contender key was deleted while waiting")
             })?;
+            for item in &items[..own_position] {
+                self.check_contender(item)?;
+            }
             let Some(predecessor) = items[..own_position].last() else {
                 return Ok(items.swap_remove(0));
             };
@@ -381,7 +381,7 @@ impl Queue {
         let mut reported_owner = None;
         // Calls `report` if the owner has changed. Returns false if the observer wants to stop.
         let mut report_if_changed = |list: &ListPage| {
-            let owner = list.items.first();
+            let owner = self.owner_in(list)?;
             let last_reported = reported_owner.replace(owner.cloned());
             let is_new = last_reported != Some(owner.cloned());
             if is_new { report(owner) } else { Ok(true) }
@@ -453,6 +453,14 @@ impl Queue {
     }
 }
 
+/// Whether the end of a key, after the queue's prefix, is that of a contender with this lease. Some
+/// clients write the ID in decimal.
+fn names_lease(suffix: &[u8], lease: i64) -> bool {
+    let suffix = String::from_utf8_lossy(suffix);
+    let id = suffix.trim_start_matches(char::from(LAST_SORTING_BYTE));
+    i64::from_str_radix(id, 16) == Ok(lease) || id.parse() == Ok(lease)
+}
+
 /// Applies a watch event to the contenders, unless they were read after it.
 fn apply(list: &mut ListPage, update: WatchUpdate) {
     // Revisions are per range, so compare with the revision at which the event's range was listed.
@@ -482,4 +490,25 @@ fn apply(list: &mut ListPage, update: WatchUpdate) {
 /// The key of a contender.
 pub fn key_of(item: &Item) -> Result<Vec<u8>, Failure> {
     decode_json_bytes(&item.key, item.key_base64.as_deref())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contender_is_named_after_its_own_lease() {
+        for (suffix, lease) in [
+            ("1f", 31),
+            ("~~1f", 31),
+            ("001F", 31),
+            ("31", 31),
+            ("-1f", -31),
+        ] {
+            assert!(names_lease(suffix.as_bytes(), lease), "{suffix}");
+        }
+        for suffix in ["", "schedule", "1e", "inner/1f", "1f/state"] {
+            assert!(!names_lease(suffix.as_bytes(), 31), "{suffix}");
+        }
+    }
 }
