@@ -16,7 +16,7 @@ pub use {crate::base::cluster_id, raftwerk_server::options::urls::member};
 
 use crate::base::output::{self, CommandKind, Failure, Output};
 use crate::base::{examples, hints, process_one, runtime};
-use crate::client::{ClientFlags, execute, run_client, run_streaming};
+use crate::client::{ClientFlags, execute, run_client, run_streaming, run_with_array};
 use crate::cluster::{access, maintenance, member, record, status};
 use crate::jobs::{elect, lease, lock, register};
 use crate::keys::{files, kv, txn, watch};
@@ -135,7 +135,8 @@ enum CliCommand {
     /// Discard past revisions to free space, or to make deleted values unreadable.
     #[command(after_help = maintenance::HELP)]
     Compact {
-        /// Oldest revision to retain [default: the current revision].
+        /// Oldest revision to retain. With ranges, this needs --range [default: the current revision
+        /// of every range].
         revision: Option<u64>,
         #[command(flatten)]
         client_flags: ClientFlags,
@@ -307,11 +308,12 @@ pub fn main() -> ExitCode {
                 kv::del(endpoints, &flags).await
             })
         }
-        CliCommand::List(flags) => {
-            run_client(&flags.client_flags, CommandKind::Query, async |endpoints| {
-                kv::list(endpoints, &flags).await
-            })
-        }
+        CliCommand::List(flags) => run_with_array(
+            &flags.client_flags,
+            CommandKind::Query,
+            "items",
+            async |endpoints, items| kv::list(endpoints, &flags, items).await,
+        ),
         CliCommand::Txn(flags) => txn::run(&flags),
         CliCommand::Watch(flags) => {
             run_streaming(&flags.client_flags, CommandKind::Query, async |endpoints| {

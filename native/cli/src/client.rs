@@ -6,7 +6,7 @@ pub mod credentials;
 pub mod endpoints;
 pub mod ranges;
 
-use crate::base::output::{self, CommandKind, Failure, Output};
+use crate::base::output::{self, CommandKind, Failure, Output, StreamedArray};
 use crate::base::runtime;
 use anyhow::{Result, anyhow};
 use clap::Args;
@@ -38,8 +38,8 @@ pub struct ClientFlags {
     /// File whose first line is the password of --user [env: RAFTWERK_PASSWORD_FILE]
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<std::path::PathBuf>,
-    /// Range to operate on, or `main`. Required for leases in a range. Limits a backup to that range
-    /// [default: route by key]
+    /// Range to operate on, or `main`. Required for a lease or a revision in a range
+    /// [default: every range, or the range of the key]
     #[arg(long, value_name = "NAME", value_parser = raftwerk_server::options::placement::name)]
     pub range: Option<String>,
     /// Print JSON.
@@ -86,6 +86,20 @@ pub fn run_client(
     work: impl AsyncFnOnce(&Endpoints) -> Result<Output, Failure>,
 ) -> ExitCode {
     output::print(execute(client_flags, work), client_flags.json, kind)
+}
+
+/// Runs a one-shot command whose JSON has a long array in `field`.
+pub fn run_with_array(
+    client_flags: &ClientFlags,
+    kind: CommandKind,
+    field: &'static str,
+    work: impl AsyncFnOnce(&Endpoints, &mut StreamedArray) -> Result<Output, Failure>,
+) -> ExitCode {
+    let mut array = StreamedArray::new(field);
+    let result = execute(client_flags, async |endpoints| {
+        work(endpoints, &mut array).await
+    });
+    array.finish(result, client_flags.json, kind)
 }
 
 /// Runs a command that prints while it runs, and returns its exit status.

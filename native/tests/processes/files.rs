@@ -64,6 +64,7 @@ async fn edited_export_is_imported_under_another_prefix() {
          would create 0 keys and change 1; 2 unchanged\n"
     );
     let preview: Value = run(&cluster, 0, "import f --dry-run --json")
+        .trim_suffix("would keep 1 key found only at the destination\n")
         .parse()
         .unwrap();
     assert_eq!(preview["changes"][0]["key"], "a/text");

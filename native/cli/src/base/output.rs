@@ -137,15 +137,24 @@ pub enum CommandKind {
 
 /// Prints the result and returns the exit status.
 pub fn print(result: Result<Output, Failure>, json: bool, kind: CommandKind) -> ExitCode {
+    print_with(result, json, kind, |value| pretty(&value))
+}
+
+fn print_with(
+    result: Result<Output, Failure>,
+    json: bool,
+    kind: CommandKind,
+    encode: impl Fn(Value) -> Vec<u8>,
+) -> ExitCode {
     ExitCode::from(match result {
         Ok(output) => {
             let bytes = if json {
-                pretty(&output.json)
+                encode(output.json)
             } else {
                 output.plain
             };
             let written = write(&bytes);
-            if let Some(note) = output.note.filter(|_| !json) {
+            if let Some(note) = output.note {
                 print_stderr(&note);
             }
             match (written, kind) {
@@ -167,7 +176,7 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: CommandKind) -> 
             let code = failure.code(kind);
             if json {
                 // If this fails, the exit status still reports the outcome.
-                let _ = write(&pretty(&failure.json(kind)));
+                let _ = write(&encode(failure.json(kind)));
             } else {
                 print_stderr(&format!("raftwerk: {}", failure.message(kind)));
             }
@@ -176,15 +185,65 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: CommandKind) -> 
     })
 }
 
+/// The first field of a JSON result: an array that is printed as it grows, because it may not fit in
+/// memory. The result's other fields follow it, or those of a failure.
+pub struct StreamedArray {
+    field: &'static str,
+    is_open: bool,
+}
+
+impl StreamedArray {
+    pub fn new(field: &'static str) -> StreamedArray {
+        let is_open = false;
+        StreamedArray { field, is_open }
+    }
+
+    /// Prints more elements. Returns false if the reader has closed the pipe.
+    pub fn extend(&mut self, elements: impl Iterator<Item = Value>) -> Result<bool, Failure> {
+        let mut text = String::new();
+        for element in elements {
+            match self.is_open {
+                true => text += ",",
+                false => text += &format!("{{\n  \"{}\": [", self.field),
+            }
+            self.is_open = true;
+            text += &format!("\n{element:#}").replace('\n', "\n    ");
+        }
+        emit_bytes(text.as_bytes())
+    }
+
+    /// Like [`print()`]. If elements were printed, they replace the result's own array.
+    pub fn finish(
+        self,
+        result: Result<Output, Failure>,
+        json: bool,
+        kind: CommandKind,
+    ) -> ExitCode {
+        print_with(result, json, kind, |mut value| {
+            if !self.is_open {
+                return pretty(&value);
+            }
+            if let Some(fields) = value.as_object_mut() {
+                fields.remove(self.field);
+            }
+            // The opening brace was printed with the first element.
+            [b"\n  ],", &pretty(&value)[1..]].concat()
+        })
+    }
+}
+
 /// Prints one result of a stream, as a single line in JSON mode. Returns false if the reader has
 /// closed the pipe.
 pub fn emit(output: &Output, json: bool) -> Result<bool, Failure> {
-    let written = if json {
-        write_to(io::stdout(), format!("{}\n", output.json).as_bytes())
-    } else {
-        write_to(io::stdout(), &output.plain)
-    };
-    match written {
+    match json {
+        true => emit_bytes(format!("{}\n", output.json).as_bytes()),
+        false => emit_bytes(&output.plain),
+    }
+}
+
+/// Prints part of a result. Returns false if the reader has closed the pipe.
+pub fn emit_bytes(bytes: &[u8]) -> Result<bool, Failure> {
+    match write_to(io::stdout(), bytes) {
         Ok(()) => Ok(true),
         Err(err) if err.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(err) => Err(Failure::new("output", format!("cannot print: {err}"))),

@@ -8,10 +8,10 @@ mod write;
 
 use crate::base::encoding::shell_quote;
 use crate::base::hints;
-use crate::base::output::{self, CommandKind, Failure, Output, print_stderr, warn};
+use crate::base::output::{self, CommandKind, Failure, Output, StreamedArray, print_stderr, warn};
 use crate::client::backup_file::is_backup;
 use crate::client::endpoints::Endpoints;
-use crate::client::{ClientFlags, execute};
+use crate::client::{ClientFlags, execute, run_with_array};
 use clap::Args;
 use connection::Connection;
 use raftwerk_bulk::{
@@ -182,12 +182,19 @@ pub fn import(flags: &ImportFlags) -> ExitCode {
     } else {
         CommandKind::Write
     };
-    crate::client::run_client(&flags.client_flags, kind, async |endpoints| {
-        run_import(endpoints, flags).await
-    })
+    run_with_array(
+        &flags.client_flags,
+        kind,
+        "changes",
+        async |endpoints, changes| run_import(endpoints, flags, changes).await,
+    )
 }
 
-async fn run_import(endpoints: &Endpoints, flags: &ImportFlags) -> Result<Output, Failure> {
+async fn run_import(
+    endpoints: &Endpoints,
+    flags: &ImportFlags,
+    changes: &mut StreamedArray,
+) -> Result<Output, Failure> {
     let connection = Connection::new(endpoints);
     write::check_save_old(flags.save_old.as_deref())?;
     let operation = prepare(&connection, flags).await.map_err(nothing_changed)?;
@@ -224,12 +231,15 @@ async fn run_import(endpoints: &Endpoints, flags: &ImportFlags) -> Result<Output
     if !flags.dry_run {
         warnings.extend(write::apply(&connection, &plan, flags.save_old.as_deref()).await?);
     }
+    if flags.dry_run && flags.client_flags.json {
+        changes.extend(plan.changes.iter().map(preview::json))?;
+    }
     let mut output = report(&plan, flags);
     output.json["warnings"] = warnings.into();
     if let Some(err) = plan.rejection() {
         // The differences are still useful, for example to a user who may only read.
         if !flags.client_flags.json {
-            output::emit(&output, flags.client_flags.json)?;
+            output::emit_bytes(&output.plain)?;
         }
         return Err(nothing_changed(connection.failure(err)));
     }
@@ -371,7 +381,7 @@ fn report(plan: &Plan, flags: &ImportFlags) -> Output {
     if !flags.dry_run {
         text += &format!("created {} and changed {changed}", keys(created));
     } else if flags.client_flags.json {
-        json["changes"] = plan.changes.iter().map(preview::json).collect();
+        json["changes"] = json!([]);
     } else {
         text.extend(plan.changes.iter().map(preview::text));
         text += &format!("would create {} and change {changed}", keys(created));

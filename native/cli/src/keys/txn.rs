@@ -29,7 +29,7 @@ The exit status is 3 if a condition is false and there are no `else` operations.
 line names the branch.
 
 If the results do not fit in one response, a transaction that only read fails, and one that wrote
-warns. With --json, check `more` in each result instead.";
+warns.";
 
 const INCOMPLETE: &str = "some results are missing: a response holds 4 MiB, or less on a busy node, \
     and a list holds 100 keys, or up to 1,000 with `limit`. Use `raftwerk get` or `raftwerk list`";
@@ -39,6 +39,9 @@ const INCOMPLETE: &str = "some results are missing: a response holds 4 MiB, or l
 pub struct TxnFlags {
     /// Transaction as JSON, or `-` to read it from standard input.
     transaction: String,
+    /// Allow `delete_prefix` with an empty prefix, which matches every key.
+    #[arg(long)]
+    all: bool,
     #[command(flatten)]
     pub client_flags: ClientFlags,
 }
@@ -71,11 +74,16 @@ async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<(Output, bool), 
         };
         Failure::new("bad_txn", format!("invalid transaction: {error}; {advice}"))
     })?;
+    if deletes_every_key(&txn) && !flags.all {
+        let message = "an empty `delete_prefix` matches every key. Nothing was done; add --all to \
+                       delete all keys";
+        return Err(Failure::new("usage", message));
+    }
     let (_, response) = endpoints
         .request(Method::POST, "/v1/txn", Bytes::from(text))
         .await?;
     let result: TxnResult = parse_json(&response)?;
-    if !flags.client_flags.json && is_incomplete(&txn, result.succeeded, &result.results) {
+    if is_incomplete(&txn, result.succeeded, &result.results) {
         if !has_write(&result.results) {
             return Err(Failure::new(
                 "too_large",
@@ -98,6 +106,21 @@ async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<(Output, bool), 
         note: None,
     };
     Ok((output, !result.succeeded && txn.otherwise.is_empty()))
+}
+
+/// Whether any branch has a `delete_prefix` with an empty prefix, as from an unset variable.
+fn deletes_every_key(txn: &Txn) -> bool {
+    txn.then
+        .iter()
+        .chain(&txn.otherwise)
+        .any(|step| match step {
+            Step::DeletePrefix {
+                prefix,
+                prefix_base64,
+            } => prefix_base64.as_deref().or(prefix.as_deref()) == Some(""),
+            Step::Txn(inner) => deletes_every_key(inner),
+            _ => false,
+        })
 }
 
 /// Whether a read returned fewer keys than it requested.

@@ -4,7 +4,7 @@ use super::age;
 use super::pages::Pages;
 use crate::base::encoding::{bytes, decode_json_bytes, escape_bytes};
 use crate::base::hints;
-use crate::base::output::{Failure, Output, emit};
+use crate::base::output::{Failure, Output, StreamedArray, emit_bytes};
 use crate::client::endpoints::Endpoints;
 use crate::client::{ClientFlags, read_mode};
 use clap::{ArgGroup, Args};
@@ -13,9 +13,6 @@ use raftwerk_wire::encoding::percent_encode;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::IsTerminal;
-
-/// JSON is one value, which must fit in memory. Its `more` field shows that it is only a page.
-const JSON_LIMIT: u64 = 100;
 
 /// On a terminal, values are truncated to this many characters.
 const MAX_TERMINAL_CHARS: usize = 200;
@@ -27,10 +24,10 @@ pub struct ListFlags {
     /// List only keys with this prefix.
     #[arg(default_value = "")]
     prefix: OsString,
-    /// Maximum number of keys to print [default: all, or 100 with --json].
+    /// Maximum number of keys to print [default: all].
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
-    /// Print all keys, even with --json.
+    /// Print all keys, which is the default.
     #[arg(long, conflicts_with = "limit")]
     all: bool,
     /// Fetch the next page, using the cursor printed after the previous page.
@@ -56,7 +53,11 @@ pub struct ListFlags {
 }
 
 /// `list PREFIX`.
-pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> {
+pub async fn list(
+    endpoints: &Endpoints,
+    flags: &ListFlags,
+    items: &mut StreamedArray,
+) -> Result<Output, Failure> {
     let prefix = bytes(&flags.prefix, flags.base64)?;
     let path = format!(
         "/v1/kv?prefix={}&read={}&keys_only={}",
@@ -75,47 +76,36 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
         false => &endpoints.accepting_base64(),
     };
     let mut pages = Pages::new(endpoints, path, position, flags.revision);
-    let mut remaining = match flags.limit {
-        Some(limit) => limit,
-        None if flags.client_flags.json && !flags.all => JSON_LIMIT,
-        None => u64::MAX,
-    };
+    let mut remaining = flags.limit.unwrap_or(u64::MAX);
     let (mut page, response) = pages.next(remaining).await?;
     let mut notes = Vec::from_iter(age(&response, flags.read));
     notes.extend(hints::wildcard(&prefix).filter(|_| page.items.is_empty()));
-    // Text is printed page by page, so only JSON has to fit in memory.
-    let mut items = Vec::new();
-    while page.more && remaining > page.items.len() as u64 {
-        remaining -= page.items.len() as u64;
-        if flags.client_flags.json {
-            items.append(&mut page.items);
-        } else if !emit(&format_page(&page, flags)?, flags.client_flags.json)? {
+    loop {
+        let has_reader = match flags.client_flags.json {
+            true => items.extend(page.items.iter().map(|item| to_json(item, flags)))?,
+            false => emit_bytes(to_text(&page, flags)?.as_bytes())?,
+        };
+        if !has_reader {
             return Ok(Output::default());
+        }
+        remaining = remaining.saturating_sub(page.items.len() as u64);
+        if !page.more || remaining == 0 {
+            break;
         }
         (page, _) = pages.next(remaining).await?;
     }
-    page.items.splice(..0, items);
     // A cursor needs no quotes in a shell.
     notes.extend(
         page.next
             .iter()
             .map(|next| format!("more follow: --next {next}")),
     );
+    page.items.clear();
     Ok(Output {
+        json: json!(page),
+        plain: Vec::new(),
         note: (!notes.is_empty()).then(|| notes.join("\n")),
-        ..format_page(&page, flags)?
     })
-}
-
-/// Formats a page either as JSON or as text.
-fn format_page(page: &ListPage, flags: &ListFlags) -> Result<Output, Failure> {
-    let mut output = Output::default();
-    if flags.client_flags.json {
-        output.json = to_json(page, flags);
-    } else {
-        output.plain = to_text(page, flags)?.into_bytes();
-    }
-    Ok(output)
 }
 
 fn to_text(page: &ListPage, flags: &ListFlags) -> Result<String, Failure> {
@@ -137,14 +127,12 @@ fn to_text(page: &ListPage, flags: &ListFlags) -> Result<String, Failure> {
     Ok(plain)
 }
 
-fn to_json(page: &ListPage, flags: &ListFlags) -> Value {
-    let mut json = json!(page);
+fn to_json(item: &Item, flags: &ListFlags) -> Value {
+    let mut json = json!(item);
     if flags.keys
-        && let Some(items) = json["items"].as_array_mut()
+        && let Some(fields) = json.as_object_mut()
     {
-        for item in items.iter_mut().filter_map(|item| item.as_object_mut()) {
-            item.retain(|field, _| !matches!(field.as_str(), "value" | "value_base64"));
-        }
+        fields.retain(|field, _| !matches!(field.as_str(), "value" | "value_base64"));
     }
     json
 }
