@@ -25,16 +25,32 @@ pub struct LeaseTime {
     pub lease: i64,
     /// Remaining TTL.
     pub seconds: u64,
+    /// In a list of all ranges, the range that has the lease, unless that is `main`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range: Option<String>,
 }
 
 /// Response to `GET /v1/leases`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LeaseList {
-    /// Up to 1,000 leases, sorted by ID.
+    /// The leases with up to 1,000 IDs, sorted by ID. An ID appears once for each range that has it.
     pub leases: Vec<LeaseTime>,
     /// Whether more leases follow. Pass the last ID as `?after=`.
     pub more: bool,
+}
+
+impl LeaseList {
+    /// Merges in one group's page of up to `limit` leases. The result ends after `limit` IDs, and so
+    /// not beyond any full page. It never ends between two leases with the same ID.
+    pub fn merge(&mut self, page: LeaseList, limit: usize) {
+        self.leases.extend(page.leases);
+        self.leases.sort_by_key(|entry| entry.lease);
+        let ids = self.leases.chunk_by(|a, b| a.lease == b.lease);
+        let length = ids.take(limit).map(<[_]>::len).sum();
+        self.more |= page.more || length < self.leases.len();
+        self.leases.truncate(length);
+    }
 }
 
 /// Response to `GET /v1/leases/{id}`.
@@ -77,5 +93,35 @@ pub fn parse_id(text: &str) -> Result<i64, LeaseIdError> {
     match text.parse() {
         Ok(id) if !is_padded || hexadecimal == Some(id) => Ok(id),
         _ => Err(hexadecimal.map_or(LeaseIdError::Invalid, LeaseIdError::Hexadecimal)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn merged_pages_list_each_lease_of_each_group_once() {
+        let groups: [&[i64]; 3] = [&[1, 2, 3, 4, 9], &[2, 4, 5], &[4, 10]];
+        for limit in 1..=8 {
+            let mut listed: Vec<i64> = Vec::new();
+            let mut more = true;
+            while more {
+                let mut merged = LeaseList::default();
+                for group in groups {
+                    let mut rest = group.iter().filter(|id| Some(*id) > listed.last());
+                    let entry = |id: &i64| LeaseTime {
+                        lease: *id,
+                        ..LeaseTime::default()
+                    };
+                    let leases = rest.by_ref().take(limit).map(entry).collect();
+                    let more = rest.next().is_some();
+                    merged.merge(LeaseList { leases, more }, limit);
+                }
+                listed.extend(merged.leases.iter().map(|entry| entry.lease));
+                more = merged.more;
+            }
+            assert_eq!(listed, [1, 2, 2, 3, 4, 4, 4, 5, 9, 10], "{limit}");
+        }
     }
 }

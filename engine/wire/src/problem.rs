@@ -98,8 +98,8 @@ kinds! {
     NoSuchRange = 404 "no_such_range": "The range does not exist.",
     UnknownMember = 404 "unknown_member": "The node is not a cluster member.",
     UnknownLease = 404 "unknown_lease":
-        "The lease expired, was revoked or never existed. This is final, and its keys are \
-         deleted. Grant a new lease.",
+        "The lease expired, was revoked or never existed. If the request selects a range, \
+         that applies only to this range. This is final, and its keys are deleted. Grant a new lease.",
     NoSuchSession = 404 "unknown_session": "The session is already closed or was evicted.",
     WrongMethod = 405 "wrong_method":
         "The route does not support this method. See the `Allow` header.",
@@ -117,7 +117,7 @@ kinds! {
     AcrossRanges = 409 "across_ranges":
         "The request needs a single revision but spans several ranges. Select one range.",
     WrongRange = 409 "wrong_range":
-        "The keys belong to another range. Select the one in the `range` field. If it is absent, \
+        "The keys or the lease belong to another range. Select the one in the `range` field. If it is absent, \
          the keys have migrated out of the selected range.",
     ChangePending = 409 "change_pending":
         "Another membership change is in progress. Wait for it to complete.",

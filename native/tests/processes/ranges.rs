@@ -10,6 +10,7 @@ mod interrupted;
 mod leases;
 mod migration;
 mod moving;
+mod outage;
 mod plan;
 mod reachability;
 mod recovery;

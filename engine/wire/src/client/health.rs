@@ -91,11 +91,14 @@ pub struct AlarmList {
 }
 
 /// Response to `POST /v1/compact`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Compaction {
-    /// The history before this revision has been discarded.
+    /// The history of `main`, or of the selected range, before this revision has been discarded.
     pub compacted: u64,
+    /// The same revision for each range, if none was selected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ranges: Vec<super::RangeRevision>,
 }
 
 impl Severity {

@@ -110,6 +110,13 @@ impl HttpCall {
                 .is_some_and(|name| name != MAIN)
     }
 
+    /// A copy of the request, as if the client had selected `range`.
+    pub fn selecting(&self, range: &str) -> HttpCall {
+        let mut call = self.routed_to(range);
+        call.headers.remove(HEADER_ROUTED);
+        call
+    }
+
     /// A copy of the request, routed to one range.
     pub fn routed_to(&self, range: &str) -> HttpCall {
         let mut call = self.clone();

@@ -9,16 +9,19 @@ use crate::auth::lease_token::LeaseToken;
 use crate::encoding::json::{json, json_of};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use crate::service::errors::rejected;
+use crate::service::group::{RequestContext, pre_write_error};
 use crate::service::groups::GroupRouter;
 use crate::service::{Lookup, RenewLease, RevokeLease, Write, json_bound, random_id};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode};
-use raftwerk_kv::{Command, CommandResult as Stored, Detail};
+use futures_util::future::join_all;
+use raftwerk_kv::{Command, CommandResult as Stored, Detail, Lease};
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::client::HEADER_LEASE_TOKEN;
+use raftwerk_wire::client::{HEADER_LEASE_TOKEN, Problem};
 use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease, parse_id};
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
 
 /// Lua prints numbers with 14 significant digits, so assigned IDs stay below this.
@@ -53,7 +56,11 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let (group, applied) = groups.request(&call, &write).await?;
     match applied.result {
         Stored::LeaseGranted { lease, revision } => {
-            let time = LeaseTime { lease, seconds };
+            let time = LeaseTime {
+                lease,
+                seconds,
+                range: None,
+            };
             let response = with_token(
                 &groups,
                 &call,
@@ -81,10 +88,16 @@ pub async fn renew(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let lease = id(&call)?;
     let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
-    let seconds = found.result.ok_or_else(unknown_lease)?.seconds;
+    let Some(Lease { seconds, .. }) = found.result else {
+        return Err(missing_lease(&groups, &call, lease).await);
+    };
     // A client that renews with a lease token gets a new token with the same scope.
     let token_scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
-    let time = LeaseTime { lease, seconds };
+    let time = LeaseTime {
+        lease,
+        seconds,
+        range: None,
+    };
     let response = with_token(&groups, &call, StatusCode::OK, time, token_scope);
     with_range_header(
         &group,
@@ -100,9 +113,11 @@ pub async fn renew(State(groups): State<Arc<GroupRouter>>, request: Request<Body
 /// `GET /v1/leases/{id}`.
 pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
-    let lookup = Lookup::lease(id(&call)?);
-    let (group, found) = groups.request(&call, &lookup).await?;
-    let state = found.result.ok_or_else(unknown_lease)?;
+    let lease = id(&call)?;
+    let (group, found) = groups.request(&call, &Lookup::lease(lease)).await?;
+    let Some(state) = found.result else {
+        return Err(missing_lease(&groups, &call, lease).await);
+    };
     let shared_with = groups.linked_ranges(&group, state.lease.id).await?;
     let response = json_of(json_bound(&state.items), move || {
         let first = &state.items[..state.items.len().min(LIST_MAX)];
@@ -135,7 +150,20 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     let query = call.parameters()?;
     let after = query.text("after")?.map(parse).transpose()?;
     let lookup = Lookup::leases(after);
-    let (group, found) = groups.request(&call, &lookup).await?;
+    let (group, mut found) = groups.request(&call, &lookup).await?;
+    if !call.names_range() {
+        for range in &groups.latest_names().await?[1..] {
+            let mut page = groups
+                .request(&call.selecting(range), &lookup)
+                .await?
+                .1
+                .result;
+            for entry in &mut page.leases {
+                entry.range = Some(range.clone());
+            }
+            found.result.merge(page, LIST_MAX);
+        }
+    }
     let response = json(StatusCode::OK, &found.result);
     with_range_header(
         &group,
@@ -160,7 +188,9 @@ pub async fn revoke(
         entry.set_actions(vec![Action::revoke_lease(revoke.0)]);
     }
     let (group, revoked) = groups.request(&call, &revoke).await?;
-    let revoked = revoked.ok_or_else(unknown_lease)?;
+    let Some(revoked) = revoked else {
+        return Err(missing_lease(&groups, &call, revoke.0).await);
+    };
     if let Some(entry) = &audit {
         entry.set_revision(revoked.revision);
     }
@@ -197,6 +227,61 @@ fn id(call: &HttpCall) -> Result<i64, ApiError> {
 /// Parses a lease ID.
 pub(crate) fn parse(text: &str) -> Result<i64, ApiError> {
     parse_id(text).map_err(|err| ApiError::new(ErrorKind::BadLease, err.to_string()))
+}
+
+/// The error for a lease that the request's group lacks. If the client has selected none, a range may
+/// have the lease. The request is not repeated there, because a chosen ID can name unrelated leases.
+async fn missing_lease(groups: &GroupRouter, call: &HttpCall, lease: i64) -> ApiError {
+    if call.names_range() {
+        return unknown_lease();
+    }
+    let names = match groups.latest_names().await {
+        Ok(names) if names == [MAIN] => return unknown_lease(),
+        Ok(names) => names,
+        Err(error) => return pre_write_error(error),
+    };
+    let has_lease = async |name: &String| {
+        let group = groups.named(name.as_bytes(), /* forwarded */ false).await?;
+        Ok(group
+            .lease_time(RequestContext::NODE, lease)
+            .await?
+            .seconds
+            .is_some())
+    };
+    let mut holders = Vec::new();
+    let mut error = unknown_lease();
+    for (name, result) in names
+        .iter()
+        .zip(join_all(names.iter().map(has_lease)).await)
+    {
+        match result.map_err(pre_write_error) {
+            // A shared lease has ended, and its copies are about to be deleted.
+            Ok(true) if name == MAIN => return unknown_lease(),
+            Ok(true) => holders.push(name.as_str()),
+            Ok(false) => {}
+            Err(cause) => {
+                let message = format!(
+                    "lease {lease} was not found, but range {name} could not be searched. If it is a \
+                     lease of main, select that with --range main or the Raftwerk-Range header. \
+                     The range's error: {}",
+                    cause.problem().detail
+                );
+                error = ApiError::new(ErrorKind::NoLeader, message);
+            }
+        }
+    }
+    let Some(range) = holders.first() else {
+        return error;
+    };
+    let message = format!(
+        "main has no lease {lease}, but that ID exists in range {}. Nothing was done; select it with \
+         --range {range} or the Raftwerk-Range header",
+        holders.join(" and in range ")
+    );
+    ApiError::from_problem(Problem {
+        range: Some(range.to_string()),
+        ..Problem::new(ErrorKind::WrongRange, message)
+    })
 }
 
 fn unknown_lease() -> ApiError {

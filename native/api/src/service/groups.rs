@@ -4,6 +4,7 @@
 
 use super::group::{GroupHandle, RequestContext};
 use super::local_node::LocalNode;
+use super::relay::Relayer;
 use super::users::Users;
 use crate::service::Context;
 use axum::http::{HeaderMap, HeaderValue};
@@ -46,8 +47,8 @@ pub fn old_map() -> ApiError {
 pub fn across_ranges(first: &str, second: &str) -> ApiError {
     let message = format!(
         "the request spans the ranges {first} and {second}, which have independent revisions. \
-         Nothing was done; send a separate request for the keys of each range, or merge the \
-         ranges"
+         Nothing was done; send a separate request for each range, which --range or the \
+         Raftwerk-Range header selects, or merge the ranges"
     );
     ApiError::new(ErrorKind::AcrossRanges, message)
 }
@@ -67,6 +68,8 @@ pub(crate) struct GroupRouter {
     pub node: Arc<LocalNode>,
     pub main: Arc<GroupHandle>,
     pub users: Arc<Users>,
+    /// The connections for requests to a particular replica.
+    pub relayer: Relayer,
     /// Cached handles, keyed by group number and whether they use a local replica.
     ranges: Mutex<BTreeMap<(GroupId, bool), Arc<GroupHandle>>>,
 }
@@ -75,6 +78,7 @@ impl GroupRouter {
     pub fn new(main: Arc<GroupHandle>, users: Arc<Users>) -> GroupRouter {
         GroupRouter {
             node: Arc::clone(&main.node),
+            relayer: Relayer::new(&main.node),
             main,
             users,
             ranges: Mutex::default(),
@@ -158,6 +162,18 @@ impl GroupRouter {
             let message = format!("there is no range {name:?}; `raftwerk range list` shows them");
             ApiError::new(ErrorKind::NoSuchRange, message)
         })
+    }
+
+    /// The current names of all groups, with `main` first.
+    pub async fn latest_names(&self) -> Result<Vec<String>, ApiError> {
+        self.main.fetch_latest_settings().await?;
+        let settings = self.node.settings();
+        let ranges = settings.ranges.ranges.iter().map(|range| &*range.name);
+        Ok([MAIN]
+            .into_iter()
+            .chain(ranges)
+            .map(str::to_string)
+            .collect())
     }
 
     /// The group that owns all of these keys.

@@ -5,10 +5,11 @@ mod keeper;
 pub use keeper::LeaseKeeper;
 
 use crate::base::encoding::{decode_json_bytes, escape_bytes};
-use crate::base::output::{CommandKind, Failure, Output, emit};
+use crate::base::output::{CommandKind, Failure, Output, StreamedArray, emit};
 use crate::client::endpoints::{Endpoints, parse_json};
-use crate::client::ranges::{fetch_ranges, with_range};
-use crate::client::{ClientFlags, run_client, run_streaming};
+use crate::client::ranges::with_range;
+use crate::client::{ClientFlags, run_client, run_streaming, run_with_array};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -18,6 +19,7 @@ use raftwerk_server::options::units;
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease, parse_id};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::transaction::{StepResult, TxnResult};
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -28,6 +30,9 @@ Example: keep a key for as long as a service is running.
   LEASE=$(raftwerk lease grant 10)
   raftwerk put alive/web1 10.0.0.5 --lease $LEASE
   raftwerk lease keep $LEASE";
+
+/// The number of keys that one transaction reads. Even the longest keys then fit in a request.
+const KEYS_PER_READ: usize = 64;
 
 /// Subcommands of `lease`.
 #[derive(Debug, Subcommand)]
@@ -55,7 +60,7 @@ pub enum LeaseCommand {
     Revoke(LeaseFlags),
     /// Show a lease's remaining TTL and attached keys.
     Show(LeaseFlags),
-    /// List the leases of main, or of --range, with their remaining TTL in seconds.
+    /// List leases with their remaining TTL in seconds, and their range unless that is main.
     List(ClientFlags),
 }
 
@@ -112,11 +117,12 @@ pub fn run(command: LeaseCommand) -> ExitCode {
                 ))
             })
         }
-        LeaseCommand::Show(LeaseFlags { id, client_flags }) => {
-            run_client(&client_flags, CommandKind::Query, async |endpoints| {
-                show(endpoints, id, &client_flags).await
-            })
-        }
+        LeaseCommand::Show(LeaseFlags { id, client_flags }) => run_with_array(
+            &client_flags,
+            CommandKind::Query,
+            "items",
+            async |endpoints, items| show(endpoints, id, &client_flags, items).await,
+        ),
         LeaseCommand::List(client_flags) => run_client(&client_flags, CommandKind::Query, list),
     }
 }
@@ -141,34 +147,76 @@ async fn details(endpoints: &Endpoints, id: i64) -> Result<LeaseDetails, Failure
     parse_json(&response)
 }
 
-async fn show(endpoints: &Endpoints, id: i64, flags: &ClientFlags) -> Result<Output, Failure> {
-    let lease = details(endpoints, id).await?;
+async fn show(
+    endpoints: &Endpoints,
+    id: i64,
+    flags: &ClientFlags,
+    items: &mut StreamedArray,
+) -> Result<Output, Failure> {
+    let mut lease = details(endpoints, id).await?;
+    let mut keys = BTreeSet::new();
+    let listed = async {
+        for (endpoints, page) in copies(endpoints, &lease).await? {
+            let in_range = keys_in_range(&endpoints, &page).await?;
+            if !flags.json {
+                keys.extend(in_range);
+            } else if page.more {
+                print_items(&endpoints, &in_range, items).await?;
+            } else {
+                items.extend(page.items.iter().map(|item| json!(item)))?;
+            }
+        }
+        Ok(())
+    };
+    listed.await.map_err(|failure: Failure| Failure {
+        detail: format!("cannot list all keys of the lease: {}", failure.detail),
+        ..failure
+    })?;
     let mut lines = vec![format!(
         "{} of {} s left",
         lease.seconds, lease.granted_seconds
     )];
-    // JSON also has the values, so it stays one page and reports `more` and `shared_with`.
-    if !flags.json {
-        let keys = all_keys(endpoints, &lease)
-            .await
-            .map_err(|failure| Failure {
-                detail: format!(
-                    "cannot list all keys of the lease: {}. --json prints the first page",
-                    failure.detail
-                ),
-                ..failure
-            })?;
-        lines.extend(keys.iter().map(|key| escape_bytes(key)));
-    }
+    lines.extend(keys.iter().map(|key| escape_bytes(key)));
+    lease.items.clear();
+    lease.more = false;
     Ok(Output::line(json!(lease), lines.join("\n")))
 }
 
-/// The attached keys in every range that shares the lease.
-async fn all_keys(
+/// Reads the values of keys in one range, and prints them. It omits keys that were just deleted.
+async fn print_items(
+    endpoints: &Endpoints,
+    mut keys: &[Vec<u8>],
+    items: &mut StreamedArray,
+) -> Result<(), Failure> {
+    let endpoints = endpoints.read_only();
+    let get = |key| json!({"do": "get", "key_base64": BASE64_STANDARD.encode(key)});
+    while !keys.is_empty() {
+        let txn = json!({"then": Vec::from_iter(keys.iter().take(KEYS_PER_READ).map(get))});
+        let request = endpoints.request(Method::POST, "/v1/txn", txn.to_string().into());
+        let results = parse_json::<TxnResult>(&request.await?.1)?.results;
+        // The next transaction repeats the reads that did not fit in this response.
+        let found = Vec::from_iter(results.into_iter().map_while(|result| match result {
+            StepResult::Read { items, more: false } => Some(items),
+            _ => None,
+        }));
+        if found.is_empty() {
+            let message = "the node is too busy to send the values; try again";
+            return Err(Failure::new(ErrorKind::Overloaded.name(), message));
+        }
+        keys = keys.get(found.len()..).unwrap_or_default();
+        if !items.extend(found.iter().flatten().map(|item| json!(item)))? {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The lease's first page in every range that shares it, with the endpoints that select that range.
+async fn copies(
     endpoints: &Endpoints,
     lease: &LeaseDetails,
-) -> Result<BTreeSet<Vec<u8>>, Failure> {
-    let mut keys = keys_in_range(endpoints, lease).await?;
+) -> Result<Vec<(Endpoints, LeaseDetails)>, Failure> {
+    let mut copies = vec![(endpoints.clone(), lease.clone())];
     let selected = endpoints.range().and_then(|name| name.to_str().ok());
     let mut visited = BTreeSet::from([selected.unwrap_or(MAIN).to_string()]);
     let mut pending = lease.shared_with.clone();
@@ -182,17 +230,17 @@ async fn all_keys(
             Err(failure) if failure.server_error == Some(ErrorKind::UnknownLease) => continue,
             copy => copy?,
         };
-        keys.extend(keys_in_range(&endpoints, &copy).await?);
-        pending.extend(copy.shared_with);
+        pending.extend_from_slice(&copy.shared_with);
+        copies.push((endpoints, copy));
     }
-    Ok(keys)
+    Ok(copies)
 }
 
 /// The attached keys in one range. If they exceed `page`, etcd's API returns them at one revision.
 async fn keys_in_range(
     endpoints: &Endpoints,
     page: &LeaseDetails,
-) -> Result<BTreeSet<Vec<u8>>, Failure> {
+) -> Result<Vec<Vec<u8>>, Failure> {
     #[derive(Deserialize)]
     struct TimeToLive {
         #[serde(rename = "grantedTTL")]
@@ -235,24 +283,13 @@ async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
         path = last.map(|last| format!("/v1/leases?after={}", last.lease));
         leases.extend(page.leases);
     }
-    let lines = leases
-        .iter()
-        .map(|entry| format!("{}\t{}\n", entry.lease, entry.seconds));
+    let lines = leases.iter().map(|entry| match &entry.range {
+        Some(range) => format!("{}\t{}\t{range}\n", entry.lease, entry.seconds),
+        None => format!("{}\t{}\n", entry.lease, entry.seconds),
+    });
     Ok(Output {
         plain: lines.collect::<String>().into_bytes(),
         json: json!({ "leases": leases }),
-        note: unlisted_ranges(endpoints).await,
+        note: None,
     })
-}
-
-/// A note that names the ranges whose leases `list` has not shown. Their leases are not added to the
-/// list, because the other subcommands could not use those IDs without `--range`.
-async fn unlisted_ranges(endpoints: &Endpoints) -> Option<String> {
-    if endpoints.range().is_some() {
-        return None;
-    }
-    let ranges = fetch_ranges(endpoints).await.ok()?.map.ranges;
-    let names = Vec::from_iter(ranges.into_iter().map(|range| range.name)).join(", ");
-    (!names.is_empty())
-        .then(|| format!("only the leases of main are listed; use --range for: {names}"))
 }

@@ -144,6 +144,7 @@ impl Iteration<'_> {
         let store = self.node[self.group].store();
         let now = clock::now();
         let mut rest = store.leases_after(after).map(|lease| LeaseTime {
+            range: None,
             lease: lease.id,
             seconds: self.node[self.group].seconds_left(lease.id, now),
         });

@@ -19,9 +19,10 @@ async fn fill(cluster: &Cluster, prefix: &str, lease: Option<i64>) {
 }
 
 /// Runs `changes` while `list` is blocked on printing its first page.
-fn list_during(cluster: &Cluster, prefix: &str, changes: &[&str]) -> Output {
-    let mut list = command(cluster, &[1], &["list", prefix, "--timeout", "60"]);
+fn list_during(cluster: &Cluster, args: &[&str], changes: &[&str]) -> Output {
+    let mut list = command(cluster, &[1], &["list", "--timeout", "60"]);
     let mut list = list
+        .args(args)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -67,18 +68,12 @@ async fn list_follows_the_cursor_at_one_revision_per_range() {
         assert_eq!(page["items"].as_array().unwrap().len(), count);
         assert_eq!(page["more"], count < 1_100);
     }
-    // Only JSON has a default limit, and its `more` field shows that.
-    assert_eq!(output_of(&cluster, "list --keys").lines().count(), 2_200);
-    let page: Value = serde_json::from_str(&output_of(&cluster, "list --json")).unwrap();
-    assert_eq!(page["items"].as_array().unwrap().len(), 100);
-    assert_eq!(page["more"], true);
-
     for (prefix, changes) in [
         ("z", ["del z1050", "put zz 1"]),
         ("", ["del a1050", "put z1099 new"]),
     ] {
         let before = output_of(&cluster, &format!("list {prefix} --all"));
-        let during = list_during(&cluster, prefix, &changes);
+        let during = list_during(&cluster, &[prefix], &changes);
         assert!(
             code(&during) == 0 && during.stdout == before.as_bytes(),
             "{changes:?}"
@@ -88,13 +83,37 @@ async fn list_follows_the_cursor_at_one_revision_per_range() {
         ("z", &["put zz 2", "compact"][..]),
         ("", &["del outside --range low", "range remove low"]),
     ] {
-        let interrupted = list_during(&cluster, prefix, changes);
+        let interrupted = list_during(&cluster, &[prefix], changes);
         let message = String::from_utf8_lossy(&interrupted.stderr);
         assert!(
             code(&interrupted) == 1 && message.contains("incomplete"),
             "{message}"
         );
     }
+    // The output is still one JSON value.
+    let interrupted = list_during(&cluster, &["--json"], &["put zz 3", "compact"]);
+    let printed: Value = serde_json::from_slice(&interrupted.stdout).unwrap();
+    assert_eq!(
+        (code(&interrupted), &printed["outcome"]),
+        (1, &json!("failed"))
+    );
+    assert_eq!(printed["items"].as_array().unwrap().len(), 1_000);
+}
+
+#[tokio::test]
+async fn lease_show_prints_values_that_exceed_one_response() {
+    let cluster = started(1);
+    output_of(&cluster, "lease grant 600 --id 7");
+    let value = "v".repeat(1 << 20);
+    for key in 0..6 {
+        cluster
+            .put_with_retry(1, &format!("{key}?lease=7"), &value)
+            .await;
+    }
+    let lease: Value = serde_json::from_str(&output_of(&cluster, "lease show 7 --json")).unwrap();
+    let items = lease["items"].as_array().unwrap();
+    assert!(items.len() == 6 && items.iter().all(|item| item["value"] == value));
+    assert_eq!(lease["more"], false);
 }
 
 #[tokio::test]
@@ -137,6 +156,12 @@ fn lease_show_follows_keys_into_other_ranges() {
     ] {
         let text = output_of(&cluster, &format!("lease show {lease}"));
         assert_eq!(text.split_once('\n').unwrap().1, keys, "{lease}");
+        let json = output_of(&cluster, &format!("lease show {lease} --json"));
+        assert_eq!(
+            json.matches("\"key\"").count(),
+            keys.lines().count(),
+            "{json}"
+        );
     }
 }
 
@@ -166,6 +191,7 @@ async fn txn_with_missing_results_fails_unless_it_wrote() {
             (status, is_incomplete),
             "{txn}: {message}"
         );
-        assert!(output_of(&cluster, &format!("txn {txn} --json")).contains("\"more\": true"));
+        let output = run(&cluster, &["txn", &txn, "--timeout", "60", "--json"]);
+        assert_eq!(code(&output), status, "{txn}");
     }
 }

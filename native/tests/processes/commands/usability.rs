@@ -87,7 +87,6 @@ fn lists_are_tables_only_on_a_terminal() {
 #[test]
 fn reports_account_for_ranges() {
     let cluster = started(1);
-    assert_eq!(stderr(&cluster, "lease list"), "");
     let file = cluster.scratch_file().display().to_string();
     for line in [
         "range add users u..v",
@@ -97,7 +96,6 @@ fn reports_account_for_ranges() {
     ] {
         output_of(&cluster, line);
     }
-    assert!(stderr(&cluster, "lease list").contains("--range for: users"));
     let text = stdout_of(&cluster, &["inspect", &file]);
     for part in ["1 key, 0 leases in main", "total: 2 keys", "created 20"] {
         assert!(text.contains(part), "{text}");

@@ -323,10 +323,11 @@ async fn restoring_one_range_keeps_the_leases_that_it_shares() {
 async fn range_removal_moves_keyless_leases_and_revoke_ends_all_copies() {
     let cluster = Cluster::with_commands(&SPREAD_LEASE).await;
     cluster.run_all(&["lease grant 3600 --id 8 --range low", "range remove low"]);
-    assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 2);
+    let leases_of_main = || cluster.run(1, "lease list --range main").unwrap();
+    assert_eq!(leases_of_main().lines().count(), 2);
     // This range has none of the lease's keys, but the revocation must still find the lease.
     cluster.run_all(&["range add again b..m", "lease revoke 8 --range again"]);
-    assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 1);
+    assert_eq!(leases_of_main().lines().count(), 1);
 
     let path = "/v3/lease/revoke";
     let id = json!({"ID": 7});

@@ -11,6 +11,7 @@ use crate::source::live::http::send_to_range;
 use crate::source::live::requests::{Reply, Request, describe_problem, encode_bytes, problem};
 use raftwerk_wire::client::RangeRevision;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
 use serde::Deserialize;
 use std::mem::take;
 use std::rc::{Rc, Weak};
@@ -218,12 +219,13 @@ impl Query {
         }
     }
 
-    /// Reads a lease's TTL and keys.
+    /// Reads a lease's TTL and keys. It names even `main`, so that an expired lease is not confused
+    /// with one in a range.
     #[must_use]
     pub fn lease(id: i64, range: Option<String>) -> Query {
         Query {
             path: format!("v1/leases/{id}"),
-            range,
+            range: Some(range.unwrap_or_else(|| MAIN.to_string())),
             ..Query::default()
         }
     }

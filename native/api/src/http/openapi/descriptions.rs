@@ -173,4 +173,6 @@ alarm is active, while an fsync is overdue or has failed, and if one of the node
 the majority.";
 
 const COMPACT: &str = "\
-Compacts `main`, or the range in `Raftwerk-Range`. Succeeds if the revision is already compacted.";
+Compacts every group, or only the one in `Raftwerk-Range`. With ranges, `revision` requires that
+header. If a group is unavailable, the others are compacted, and a 504 names it. Succeeds if the
+revision is already compacted.";

@@ -15,7 +15,7 @@ use raftwerk_wire::client::HEADER_LEASE_TOKEN;
 use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::lease::{LeaseTime, NewLease};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -34,8 +34,9 @@ pub struct LeaseKeeper {
     endpoints: Endpoints,
     /// The lease, with its granted TTL.
     pub lease: LeaseTime,
-    /// The range that lease requests select.
-    range: RefCell<Option<HeaderValue>>,
+    /// The range that lease requests select. Even `main` is named: a node would otherwise search the
+    /// ranges for an expired lease, and report their outage instead of the expiry.
+    range: RefCell<HeaderValue>,
     /// A key that is attached to the lease. If the key migrates to another range (shard), lease
     /// requests are sent to that range.
     key: Option<Vec<u8>>,
@@ -48,15 +49,22 @@ pub struct LeaseKeeper {
 }
 
 impl LeaseKeeper {
-    fn new(endpoints: &Endpoints, lease: LeaseTime, renewed_at: Time) -> LeaseKeeper {
-        LeaseKeeper {
+    /// `response` is that of a grant or renewal, which was sent at `renewed_at`.
+    fn new(
+        endpoints: &Endpoints,
+        response: &Response,
+        renewed_at: Time,
+    ) -> Result<LeaseKeeper, Failure> {
+        let keeper = LeaseKeeper {
             endpoints: endpoints.idempotent().in_range(None),
-            lease,
-            range: RefCell::new(endpoints.range().cloned()),
+            lease: parse_json(response)?,
+            range: RefCell::new(or_main(endpoints.range())),
             key: None,
             renewed_at: Cell::new(renewed_at),
             token: RefCell::new(None),
-        }
+        };
+        keeper.store_token(response);
+        Ok(keeper)
     }
 
     /// Grants a lease. If a response is lost, the retry grants a second lease. That is harmless,
@@ -64,9 +72,7 @@ impl LeaseKeeper {
     pub async fn grant(endpoints: &Endpoints, seconds: u64) -> Result<LeaseKeeper, Failure> {
         let sent = clock::now();
         let response = grant(&endpoints.idempotent(), &NewLease { seconds, id: None }).await?;
-        let keeper = LeaseKeeper::new(endpoints, parse_json(&response)?, sent);
-        keeper.store_token(&response);
-        Ok(keeper)
+        LeaseKeeper::new(endpoints, &response, sent)
     }
 
     fn store_token(&self, response: &Response) {
@@ -104,11 +110,13 @@ impl LeaseKeeper {
 
     /// Renews an existing lease once.
     pub async fn start(endpoints: &Endpoints, lease: i64) -> Result<LeaseKeeper, Failure> {
-        // The TTL is unknown until the renewal reports it.
-        let placeholder = LeaseTime { lease, seconds: 0 };
-        let mut keeper = LeaseKeeper::new(endpoints, placeholder, clock::now());
-        keeper.lease = keeper.renew().await?;
-        Ok(keeper)
+        let sent = clock::now();
+        // Without a selected range, the error of this first renewal names the range with the lease.
+        let first = endpoints.idempotent();
+        let (_, response) = first
+            .request(Method::POST, &path(lease), Bytes::new())
+            .await?;
+        LeaseKeeper::new(endpoints, &response, sent)
     }
 
     /// Records a key that is attached to the lease. If the key migrates to another range (shard),
@@ -125,7 +133,7 @@ impl LeaseKeeper {
         };
         let path = format!("/v1/kv/{}", percent_encode(key));
         match self.send(&self.endpoints, Method::GET, &path).await {
-            Ok(found) => *self.range.borrow_mut() = found.headers.get(HEADER_RANGE).cloned(),
+            Ok(found) => *self.range.borrow_mut() = or_main(found.headers.get(HEADER_RANGE)),
             Err(failure) if failure.server_error == Some(ErrorKind::NotFound) => {}
             Err(failure) => return Err(failure),
         }
@@ -137,25 +145,25 @@ impl LeaseKeeper {
     async fn request(&self, method: Method) -> Result<Response, Failure> {
         let path = path(self.lease.lease);
         loop {
-            let endpoints = self.endpoints.in_range(self.range.borrow().clone());
+            let endpoints = self.endpoints.in_range(Some(self.range.borrow().clone()));
             let failure = match self.send(&endpoints, method.clone(), &path).await {
                 Err(failure) if is_gone(&failure) => failure,
                 result => return result,
             };
             self.refresh_range().await?;
-            if self.range.borrow().as_ref() == endpoints.range() {
+            if Some(&*self.range.borrow()) == endpoints.range() {
                 return Err(failure);
             }
         }
     }
 
-    async fn renew(&self) -> Result<LeaseTime, Failure> {
+    async fn renew(&self) -> Result<(), Failure> {
         let sent = clock::now();
         let response = self.request(Method::POST).await?;
-        let lease = parse_json(&response)?;
+        parse_json::<LeaseTime>(&response)?;
         self.store_token(&response);
         self.renewed_at.set(sent);
-        Ok(lease)
+        Ok(())
     }
 
     /// Renews the lease until it is gone, or its user is rejected. Other errors are retried, because
@@ -169,7 +177,7 @@ impl LeaseKeeper {
         loop {
             self.wait_until_elapsed(RENEW_AT_PERCENT).await;
             let cause = match timeout(renewal_timeout, self.renew()).await {
-                Ok(Ok(_)) => {
+                Ok(Ok(())) => {
                     has_warned = false;
                     continue;
                 }
@@ -234,6 +242,10 @@ impl LeaseKeeper {
     fn percent_of_ttl(&self, percent: u32) -> Duration {
         Duration::from_secs(self.lease.seconds) / 100 * percent
     }
+}
+
+fn or_main(range: Option<&HeaderValue>) -> HeaderValue {
+    range.cloned().unwrap_or(HeaderValue::from_static(MAIN))
 }
 
 /// Whether the selected range no longer has the lease.
