@@ -11,9 +11,13 @@ pub mod scan;
 pub use bodies::{BrowsePage, VersionPage};
 
 use super::group::{GroupHandle, RequestContext, Served};
+use super::groups::GroupRouter;
 use super::messages::ForwardedOperation;
 use super::{Context, Operation};
+use crate::forwarding::errors::RequestKind;
 use crate::limits::LIST_BYTES;
+use bodies::PrefixSize;
+use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Payload, Store};
@@ -24,13 +28,19 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Permissions;
 use raftwerk_wire::access::PermissionType;
+use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::problem::ErrorKind;
 use scan::Listing;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::timeout;
 
 /// The maximum number of ranges queried concurrently for one request.
 const MAX_CONCURRENT_RANGES: usize = 8;
+
+/// How long another replica may take to measure a prefix.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Browses every Raft group that has keys with the prefix, and merges their pages. `path` is the
 /// read consistency, or `None` for a stale read.
@@ -42,21 +52,76 @@ pub struct Search {
 impl Search {
     async fn page(
         &self,
+        groups: &GroupRouter,
         group: &GroupHandle,
         origin: RequestContext<'_>,
     ) -> Result<Served<BrowsePage>, ApiError> {
-        let keys = group.visible_keys(origin, Keys::prefix(&self.listing.prefix));
-        page(
-            group,
-            origin,
-            Browse {
-                path: self.path,
-                keys,
-                listing: self.listing.clone(),
-            },
-        )
-        .await
+        let request = Browse {
+            path: self.path,
+            keys: group.visible_keys(origin, Keys::prefix(&self.listing.prefix)),
+            listing: self.listing.clone(),
+        };
+        let mut served = page(group, origin, request.clone()).await?;
+        if let Some(size) = &mut served.result.size
+            && served.result.keys > 0
+        {
+            let others = sizes_at_other_replicas(groups, group, origin, request, served.node);
+            *size = Box::pin(others)
+                .await?
+                .into_iter()
+                .fold(*size, PrefixSize::within_limits_of);
+        }
+        Ok(served)
     }
+}
+
+/// Repeats a measurement at each replica but the one on `measured_at`. The leader's limits decide how
+/// much history is kept, and any replica may lead next, unless it cannot serve a read now.
+async fn sizes_at_other_replicas(
+    groups: &GroupRouter,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    request: Browse,
+    measured_at: NodeId,
+) -> Result<Vec<PrefixSize>, ApiError> {
+    let node = &group.node;
+    let leader = group.leader.borrow().leader;
+    let mut hosts = match node.settings().ranges.group(group.number()) {
+        Some(range) => Vec::from_iter(range.replicas.iter().map(|replica| replica.node)),
+        None => Vec::from_iter(
+            groups
+                .main
+                .status()
+                .await?
+                .members
+                .iter()
+                .map(|member| member.id),
+        ),
+    };
+    hosts.retain(|host| {
+        *host != measured_at && (Some(*host) == leader || node.is_connected_to(*host))
+    });
+    let envelope = group.envelope(origin, ForwardedOperation::Browse(request));
+    let responses = hosts.iter().map(|host| {
+        let message = envelope.message_for(group.number());
+        groups
+            .relayer
+            .send_to_replica(node, *host, message, REPLICA_TIMEOUT)
+    });
+    let mut sizes = Vec::new();
+    for (host, response) in hosts.iter().zip(join_all(responses).await) {
+        match response {
+            Ok(response) => {
+                let page = Served::<BrowsePage>::from_json(RequestKind::Read, *host, &response)?;
+                sizes.extend(page.result.size);
+            }
+            Err(error) if Some(*host) == leader || error.kind() == ErrorKind::Overloaded => {
+                return Err(error);
+            }
+            Err(_) => {}
+        }
+    }
+    Ok(sizes)
 }
 
 impl Operation for Search {
@@ -69,14 +134,14 @@ impl Operation for Search {
         let group_names = cx.groups_to_merge(&keys, /* linearizable */ false).await?;
         if group_names.len() < 2 {
             let group = cx.sole_group(&keys)?;
-            let (page, served) = self.page(&group, cx.origin).await?.split();
+            let (page, served) = self.page(cx.groups, &group, cx.origin).await?.split();
             return Ok((page, Some((group, served))));
         }
         // `GET /v1/kv` skips the ranges that lie beyond the end of the page. Here every range must
         // be read, because the page also reports how many keys have the prefix.
         let read_part = |name: String| async move {
             let (group, origin) = cx.group_to_read(&name).await?;
-            Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
+            Ok::<_, ApiError>((name, self.page(cx.groups, &group, origin).await?.result))
         };
         let mut parts = stream::iter(group_names.clone())
             .map(read_part)

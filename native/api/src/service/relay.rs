@@ -60,6 +60,21 @@ impl Relayer {
         Ok(response)
     }
 
+    /// Sends a read to the replica on `host`. Only a leader is reached through a relay.
+    pub async fn send_to_replica(
+        &self,
+        node: &LocalNode,
+        host: NodeId,
+        mut request: ForwardedRequest,
+        limit: Duration,
+    ) -> Result<ForwardedResponse, ApiError> {
+        let relay = node.peers.groups.relay(GroupId(request.group));
+        let relay = relay.filter(|relay| relay.leader == host);
+        request.relay_to = relay.map(|relay| relay.leader.0);
+        self.send(relay.map_or(host, |relay| relay.via), request, limit)
+            .await
+    }
+
     async fn send(
         &self,
         node: NodeId,

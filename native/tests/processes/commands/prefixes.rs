@@ -205,6 +205,36 @@ fn delete_needs_a_flag_if_the_history_lasts_only_seconds() {
     }
 }
 
+#[test]
+fn delete_is_judged_by_the_running_replica_with_the_least_history() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.start_node(1);
+    cluster.start_node(2);
+    cluster.flags.push("--history-seconds=59".into());
+    cluster.start_node(3);
+    output_of(&cluster, "range add upper q..r");
+    let del = |cluster: &Cluster, prefix| {
+        output_of(cluster, &format!("put {prefix}1 v"));
+        let args = ["del", prefix, "--prefix", "--timeout", "60"];
+        super::command(cluster, &[1], &args).output().unwrap()
+    };
+    for prefix in ["p/", "q/"] {
+        // Only a replica that can serve a read counts.
+        let read = ["list", prefix, "--read", "follower", "--timeout", "60"];
+        assert_eq!(
+            code(&super::command(&cluster, &[3], &read).output().unwrap()),
+            0
+        );
+        let message = String::from_utf8(del(&cluster, prefix).stderr).unwrap();
+        assert!(message.contains("only 59 seconds"), "{prefix}: {message}");
+    }
+    cluster.kill(3);
+    for prefix in ["p/", "q/"] {
+        let output = del(&cluster, prefix);
+        assert_eq!(code(&output), 0, "{output:?}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn delete_needs_a_flag_if_short_lines_would_overfill_the_export() {
     let cluster = started(1);

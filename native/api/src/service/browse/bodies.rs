@@ -107,8 +107,11 @@ pub struct PrefixSize {
     /// How many of those bytes grow most in an export: line breaks in values, and backslashes and
     /// all but printable ASCII in keys. Only the first 32 MiB of each range count.
     pub escaped_bytes: u64,
-    /// The lowest current limit on the history, among the ranges that have such keys. Absent if
-    /// there are no keys.
+    /// How many of the measured keys have a lease. An export skips them.
+    #[serde(default)]
+    pub leased_keys: u64,
+    /// The lowest current limit on the history, among the reachable replicas of the ranges that have
+    /// such keys. Absent if there are no keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_limit: Option<u64>,
     /// How long the history keeps a deleted value. Absent if there is no time limit.
@@ -118,12 +121,21 @@ pub struct PrefixSize {
 
 impl PrefixSize {
     fn and(self, other: PrefixSize) -> PrefixSize {
-        let lowest = |a: Option<u64>, b| a.into_iter().chain(b).min();
         PrefixSize {
             bytes: self.bytes + other.bytes,
             escaped_bytes: self.escaped_bytes + other.escaped_bytes,
+            leased_keys: self.leased_keys + other.leased_keys,
+            ..self.within_limits_of(other)
+        }
+    }
+
+    /// The same size, with the lower of each limit on the history.
+    pub fn within_limits_of(self, other: PrefixSize) -> PrefixSize {
+        let lowest = |a: Option<u64>, b| a.into_iter().chain(b).min();
+        PrefixSize {
             history_limit: lowest(self.history_limit, other.history_limit),
             history_seconds: lowest(self.history_seconds, other.history_seconds),
+            ..self
         }
     }
 }

@@ -225,6 +225,7 @@ pub fn measure(
     let mut size = PrefixSize {
         bytes: 0,
         escaped_bytes: 0,
+        leased_keys: 0,
         history_limit: (keys > 0).then_some(history_limit),
         history_seconds,
     };
@@ -235,6 +236,7 @@ pub fn measure(
             let in_value = item.value.iter().filter(|byte| **byte == b'\n');
             size.escaped_bytes += in_key.chain(in_value).count() as u64;
         }
+        size.leased_keys += u64::from(item.lease != 0);
         size.bytes += (item.key.len() + item.value.len()) as u64;
     }
     BrowsePage {

@@ -4,14 +4,13 @@
 //! in one file.
 
 use super::name;
-use crate::base::output::Failure;
+use crate::base::output::{Failure, warn};
 use crate::client::endpoints::{Endpoints, parse_json};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_bulk::{MAX_FILE_BYTES, MAX_KEYS};
 use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::metrics::{format_size, pluralize};
-use raftwerk_wire::problem::ErrorKind;
 use serde::Deserialize;
 
 /// The error kind of the rejection.
@@ -39,44 +38,39 @@ const FILE_BYTES_PER_ESCAPE: u64 = 8;
 #[derive(Deserialize)]
 struct Measured {
     keys: u64,
-    size: Option<Size>,
+    size: Size,
 }
 
 #[derive(Default, Deserialize)]
 struct Size {
     bytes: u64,
     escaped_bytes: u64,
+    #[serde(default)]
+    leased_keys: u64,
     history_limit: Option<u64>,
     history_seconds: Option<u64>,
 }
 
-/// Fails unless an export could bring back the keys with this prefix after their deletion.
+/// Fails unless an export could bring back the keys with this prefix after their deletion. An export
+/// skips keys with a lease, so this warns about those.
 pub async fn check_undo(endpoints: &Endpoints, prefix: &[u8]) -> Result<(), Failure> {
     let path = format!("/v1/browse?show=size&prefix={}", percent_encode(prefix));
-    let measured = match endpoints.request(Method::GET, &path, Bytes::new()).await {
-        Ok((_, response)) => parse_json(&response),
-        Err(failure) if failure.server_error == Some(ErrorKind::BadParameter) => Ok(Measured {
-            keys: 0,
-            size: None,
-        }),
-        Err(failure) => Err(failure),
-    };
-    let measured = measured.map_err(|failure| Failure {
+    let (_, response) = endpoints.request(Method::GET, &path, Bytes::new()).await?;
+    let measured: Measured = parse_json(&response).map_err(|failure| Failure {
         outcome_unknown: false,
         ..failure
     })?;
-    match rejection(prefix, &measured) {
-        Some(message) => Err(Failure::new(NO_UNDO, message)),
-        None => Ok(()),
+    if let Some(message) = rejection(prefix, &measured) {
+        return Err(Failure::new(NO_UNDO, message));
     }
+    if measured.size.leased_keys > 0 {
+        let keys = pluralize(measured.size.leased_keys, "key");
+        warn(&format!("the undo cannot bring back {keys} with a lease"));
+    }
+    Ok(())
 }
 
 fn rejection(prefix: &[u8], Measured { keys, size }: &Measured) -> Option<String> {
-    let Some(size) = size else {
-        let message = "a node cannot tell whether this delete could be undone; it may not be \
-                       upgraded yet. Nothing was deleted. To delete without an undo, add --yes";
-        return Some(message.to_string());
-    };
     let history_limit = size.history_limit?;
     let history_bytes = size.bytes + keys * HISTORY_BYTES_PER_KEY;
     let file_bytes = size.bytes * FILE_EXPANSION
@@ -117,11 +111,11 @@ mod tests {
     fn rejection_names_the_obstacle_and_a_remedy_that_works() {
         const MIB: u64 = 1 << 20;
         let reason = |prefix: &[u8], keys, bytes, history_limit| {
-            let size = Some(Size {
+            let size = Size {
                 bytes,
                 history_limit,
                 ..Size::default()
-            });
+            };
             rejection(prefix, &Measured { keys, size })
         };
         assert_eq!(reason(b"p", 0, 0, None), None);
