@@ -3,6 +3,7 @@
 mod access;
 mod config;
 mod etcd_flags;
+mod every_command;
 mod gateway;
 mod health;
 mod large_results;

@@ -272,20 +272,17 @@ fn export_from_a_backup_equals_the_export_of_that_time() {
         "put a/b 1",
         "put a/lock me --lease 7",
         "put a/n 2",
-        "put a/x outside --range high",
+        "put x outside --range high",
+        // No export has a key with a lease, so this one is no reason to fail.
+        "lease grant 600 --id 8 --range high",
+        "put a/y outside --lease 8 --range high",
         "put b 3",
         "backup saved",
     ] {
         run(&cluster, 0, line);
     }
-    assert!(run(&cluster, 1, "export a/ --from saved").contains("--range high"));
-    // The key outside the bounds of its range does not have this prefix.
-    let lines = [
-        "export a/n",
-        "export a/l",
-        "export --range high",
-        "export --range main",
-    ];
+    assert!(run(&cluster, 1, "export --from saved").contains("--range high"));
+    let lines = ["export a/", "export --range high", "export --range main"];
     let exports = lines.map(|line| run(&cluster, 0, line));
     assert!(exports[0].ends_with("exported 2 keys; skipped 1 key with a lease\n"));
     run(&cluster, 0, "backup part --prefix a/b");

@@ -23,9 +23,11 @@ async fn unavailable_range_is_named_and_the_others_are_served() {
     let killed = replicas_of_low(&view);
     let node = (1..).find(|node| !killed.contains(node)).unwrap();
     let run = |cluster: &Cluster, line: &str| cluster.run(node, line);
-    for line in ["put a secret", "del a", "put n secret", "del n"] {
-        run(&cluster, line).unwrap();
-    }
+    let reads = ["a", "n"].map(|key| {
+        let written = run(&cluster, &format!("put {key} secret")).unwrap();
+        run(&cluster, &format!("del {key}")).unwrap();
+        format!("get {key} --{}", written.trim())
+    });
     run(&cluster, "lease grant 600 --id 8 --range high").unwrap();
     run(&cluster, "lease grant 20 --id 7").unwrap();
     let mut keep = cluster.command(node, "lease keep 7");
@@ -39,9 +41,8 @@ async fn unavailable_range_is_named_and_the_others_are_served() {
     for node in killed {
         cluster.kill(node);
     }
-    for key in ["a", "n"] {
-        let past = run(&cluster, &format!("get {key} --revision 2"));
-        assert_eq!(past.as_deref(), Ok("secret"));
+    for read in &reads {
+        assert_eq!(run(&cluster, read).unwrap(), "secret");
     }
 
     let client = cluster.client(node);
@@ -51,8 +52,8 @@ async fn unavailable_range_is_named_and_the_others_are_served() {
         incomplete.detail.contains("readable in low."),
         "{incomplete:?}"
     );
-    for key in ["a", "n"] {
-        let error = run(&cluster, &format!("get {key} --revision 2")).unwrap_err();
+    for read in &reads {
+        let error = run(&cluster, read).unwrap_err();
         assert!(error.contains("compacted"), "{error}");
     }
 
