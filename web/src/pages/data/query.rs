@@ -1,6 +1,7 @@
 //! The Data tab's queries, which are fetched once or polled.
 //!
-//! A polled search is repeated only if a cheap query shows that the store has changed.
+//! A polled search is repeated only if a cheap query shows that the store has changed, or if the user
+//! may read only some of the keys.
 //!
 //! If no quorum confirms a read, the node's local copy is shown and marked as stale.
 
@@ -125,7 +126,7 @@ pub struct Page {
 struct StoreState {
     revision: u64,
     revisions: Vec<RangeRevision>,
-    /// A compaction or a change of permissions alters this without a new revision.
+    /// A compaction alters this without a new revision.
     keys: u64,
     restricted: bool,
     stale: Option<String>,
@@ -245,7 +246,9 @@ impl Query {
 
     /// Like [`Query::fetch`], but returns the `last` result of a search if that is still current.
     async fn refresh(&self, last: Option<Fetched>) -> Result<Fetched, QueryError> {
+        // Which keys a restricted user may read can change without any trace in the state.
         if let (Some(path), Some((page, state))) = (&self.state_path, last)
+            && !state.restricted
             && state == StoreState::take_from(&mut self.read(path, None).await?)
         {
             return Ok((page, state));
