@@ -21,7 +21,7 @@ mod upload;
 mod value;
 
 pub use bulk::Bulk;
-pub use item::draft::Drafts;
+pub use item::edits::Edits;
 
 use crate::base::browser::find;
 use crate::base::text::t;
@@ -69,7 +69,7 @@ pub struct DataProps {
     pub search: String,
     /// The console that links open, if the page has left its own server.
     pub console_url: Option<String>,
-    pub drafts: Drafts,
+    pub edits: Edits,
     pub bulk: Bulk,
     pub dispatch: Callback<Action>,
 }
@@ -97,6 +97,13 @@ impl DataProps {
             }
             <span class="soft">{ hint }</span>
         </> }
+    }
+
+    /// Marks a key whose edit is unfinished, unless it is open.
+    fn edit_badge(&self, key: &[u8]) -> Html {
+        let badge = self.edits.borrow().badge(key);
+        let badge = badge.filter(|_| self.location.with(Some(key)) != self.location);
+        html! { if let Some(text) = badge { <span class="badge unsaved">{ text }</span> } }
     }
 
     /// A real link, so that it can be copied or opened in another tab. A plain click stays in the page.
@@ -303,13 +310,8 @@ impl Component for Data {
         };
         let entries = self.listed.iter().flat_map(|listed| &listed.page.entries);
         let rows = entries.map(|entry| Row::of(entry)).collect();
-        // The draft of a new key has an empty name, and so no row in the list.
-        let has_new_draft = props.location.key.as_deref() != Some("")
-            && props.drafts.borrow().iter().any(|(key, _)| key.is_empty());
-        let new_key = html! { <>
-            { t!("data.new_key") }
-            if has_new_draft { <span class="badge unsaved">{ t!("data.unsaved") }</span> }
-        </> };
+        // The edit of a new key has an empty name, and so no row in the list.
+        let new_key = html! { <>{ t!("data.new_key") }{ props.edit_badge(b"") }</> };
         let select_all = checkboxes.view(t!("bulk.select_page").to_string(), rows);
         html! {
             <div class={classes!("data", side.is_some().then_some("with-key"))} {ondrop}>
@@ -344,11 +346,11 @@ impl Data {
         // The list is disabled during the writes, and redrawing it would slow them down.
         if ctx.props().bulk.borrow().is_writing() {
             self.poll_handle = None;
-        } else if self.poll_handle.is_none() {
+        } else if self.poll_handle.is_none() || matches!(update, Update::Reload) {
             self.start_polling(ctx, NO_DELAY);
         }
         let target = match update {
-            Update::Redraw => return,
+            Update::Redraw | Update::Reload => return,
             Update::Focus(selector) => selector,
             Update::Applied(destination) => {
                 let dispatch = &ctx.props().dispatch;
@@ -413,7 +415,7 @@ impl Data {
         };
         html! {
             <div class="row search">
-                <input id="data-find" type="search" spellcheck="false" autocapitalize="off" autocorrect="off"
+                <input id="data-find" type="search" autocomplete="off" spellcheck="false" autocapitalize="off" autocorrect="off"
                     placeholder={hint.clone()} aria-label={hint} value={self.query.search.clone()} {oninput} />
                 <label class="check">
                     <input id="data-values" type="checkbox" checked={self.query.searches_values}

@@ -2,6 +2,7 @@
 
 mod bulk;
 mod changes;
+mod pending;
 
 use crate::history::{cluster, inject_fault, leader};
 use anyhow::{Result, ensure};
@@ -332,6 +333,34 @@ async fn user_sees_only_readable_keys() -> Result<()> {
         .wait_for_text(".item .wrong", "Could not load")
         .await?;
     wait_for_keys(&browser, &[]).await
+}
+
+#[tokio::test]
+async fn open_search_follows_a_change_of_permissions() -> Result<()> {
+    let (_node, url, browser) = open_single_node().await?;
+    for key in ["a/1", "b/1"] {
+        cli(&url, &["put", key, "x"])?;
+    }
+    enable_auth_for_ada(&browser, &[("read", "a/")]).await?;
+    fill(&browser, "data-find", "1").await?;
+    wait_for_keys(&browser, &["a/1"]).await?;
+    // No poll may see the state between the two changes, which has another number of keys.
+    let pause = "const real = fetch, resumed = new Promise(done => window.resume = done); \
+        window.fetch = (url, init) => url.includes('v1/browse') \
+            ? (window.isPaused = true, resumed.then(() => real(url, init))) : real(url, init)";
+    browser.script(pause).await?;
+    browser.wait_for("return window.isPaused").await?;
+    for line in [
+        "add-role b",
+        "permit b read b/1",
+        "grant ada b",
+        "revoke ada a",
+    ] {
+        let line = format!("access {line} --user root:pw");
+        cli(&url, &Vec::from_iter(line.split(' ')))?;
+    }
+    browser.script("resume()").await?;
+    wait_for_keys(&browser, &["b/1"]).await
 }
 
 #[tokio::test]

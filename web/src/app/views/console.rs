@@ -10,7 +10,7 @@ use crate::model::page::DataLocation;
 use crate::pages::console::failover_test::FailoverTest;
 use crate::pages::console::sign_in::SignIn;
 use crate::pages::console::{Console, health};
-use crate::pages::data::{Data, Drafts};
+use crate::pages::data::{Data, Edits};
 use crate::source::live::demo_key::DemoKeyCheck;
 use crate::source::live::endpoint::LoginState;
 use crate::source::live::replay::Player;
@@ -31,7 +31,7 @@ pub struct ConsoleState {
     /// The key prefix and key that the Data tab shows, or showed last.
     pub data_location: DataLocation,
     pub data_search: String,
-    drafts: Drafts,
+    edits: Edits,
     pub demo_key: DemoKeyCheck,
     pub poller: Handle<Poller>,
 }
@@ -180,7 +180,7 @@ impl App {
             <main class="data-page">
                 <Data key={language()} location={self.console.data_location.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
                     search={self.console.data_search.clone()} console_url={endpoint::console_url()}
-                    drafts={self.console.drafts.clone()} bulk={self.lock.bulk.clone()} dispatch={self.callbacks.dispatch.clone()} />
+                    edits={self.console.edits.clone()} bulk={self.lock.bulk.clone()} dispatch={self.callbacks.dispatch.clone()} />
             </main>
         }
     }

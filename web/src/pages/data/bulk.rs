@@ -57,6 +57,8 @@ pub struct Session {
 
 pub enum Update {
     Redraw,
+    /// A single key may have changed.
+    Reload,
     /// Redraws, and focuses this selector or else the heading.
     Focus(&'static str),
     /// An undo is complete, and has moved keys back to this location, if any.
@@ -102,6 +104,11 @@ struct Attempt {
 fn send(bulk: &Bulk, msg: Msg) {
     let update = bulk.borrow_mut().update(bulk, msg);
     bulk.borrow_mut().update_unload_warning();
+    notify(bulk, update);
+}
+
+/// Notifies the Data tab, if it is shown.
+pub fn notify(bulk: &Bulk, update: Update) {
     // Yew may render at once, so the session must not be borrowed here.
     let on_update = bulk.borrow().on_update.clone();
     on_update.emit(update);
@@ -206,12 +213,13 @@ impl Session {
         };
         match (msg, &mut self.task) {
             (Msg::Applied(attempt), _) => return self.on_applied(attempt),
-            (Msg::KeyDeleted(change), None) => {
-                self.history.record_deletion(change);
-                return Update::Applied(None);
+            (Msg::KeyDeleted(change), task) => {
+                // A task that was opened in the meantime may rely on the newest entry of the history.
+                let keeps_newest = task.as_ref().is_some_and(|task| {
+                    task.has_written || matches!(task.command, Command::Undo(_))
+                });
+                self.history.record_deletion(change, keeps_newest);
             }
-            // A task that was opened in the meantime may rely on the newest entry of the history.
-            (Msg::KeyDeleted(_), Some(_)) => {}
             (Msg::Stop, _) => self.stop(),
             // Replacing the task now would lose the outcome of its writes.
             _ if is_writing => {}

@@ -45,14 +45,35 @@ pub enum Conflict {
     LeaseEnded(i64),
 }
 
+impl Conflict {
+    pub fn describe(&self, is_new_key: bool) -> String {
+        match self {
+            Conflict::Changed(_) if is_new_key => t!("data.exists").to_string(),
+            Conflict::Changed(_) => t!("data.has_changed").to_string(),
+            Conflict::Deleted(_) => t!("data.was_deleted").to_string(),
+            Conflict::LeaseEnded(lease) => t!("data.lost_lease", lease),
+        }
+    }
+}
+
 /// The result of a change.
 pub enum Outcome {
     /// The change was applied at this revision.
     Done(String),
+    /// No response confirmed the change, but the key has its result. The revision is 0 for a deletion.
+    Found(u64),
     /// The condition failed.
     Conflict(Conflict),
-    /// The change failed, or its outcome is unknown. The text says which.
+    /// The change was not applied, for this reason.
     Failed(String),
+    /// The change may have been applied, or may still be.
+    Unknown(String),
+}
+
+impl Outcome {
+    pub fn is_success(&self) -> bool {
+        matches!(self, Outcome::Done(_) | Outcome::Found(_))
+    }
 }
 
 impl Change {
@@ -78,18 +99,41 @@ impl Change {
         }
     }
 
-    /// The same write as a transaction, for a deletion or a value that is too large for a `PUT`.
-    fn transaction(&self) -> Request {
-        let lease = match (self.expiry, &self.replaces) {
+    /// The lease that the key has after the change.
+    fn new_lease(&self) -> Option<i64> {
+        match (self.expiry, &self.replaces) {
             (Expiry::Unchanged, Some(replaced)) => replaced.lease,
             (Expiry::Never, _) => None,
             _ => self.lease,
-        };
+        }
+    }
+
+    /// Whether `version` is what this change writes.
+    fn has_written(&self, version: &Entry) -> bool {
+        version.name == self.key
+            && version.mod_revision > self.revision()
+            && Some(&version.data) == self.value.as_ref()
+            && version.lease == self.new_lease()
+    }
+
+    /// Whether `version` comes from an earlier attempt, which this change corrects or repeats.
+    fn supersedes(&self, version: &Entry, unconfirmed: &[Rc<Change>]) -> bool {
+        // The key must not silently keep a TTL that the user has since removed from the editor.
+        let keeps_other_lease =
+            self.expiry == Expiry::Unchanged && version.lease != self.new_lease();
+        !keeps_other_lease
+            && unconfirmed
+                .iter()
+                .any(|earlier| earlier.has_written(version))
+    }
+
+    /// The same write as a transaction, for a deletion or a value that is too large for a `PUT`.
+    fn transaction(&self) -> Request {
         let txn = raftwerk_bulk::conditional_write(
             &self.key,
             self.value.as_deref(),
             self.revision(),
-            lease,
+            self.new_lease(),
         );
         Request {
             method: "POST",
@@ -117,17 +161,18 @@ impl Change {
         Ok(reply)
     }
 
-    /// Sends the change, after granting its lease if it sets a TTL.
-    pub async fn send(mut self) -> Outcome {
+    /// Sends the change, after granting its lease if it sets a TTL. `unconfirmed` are the
+    /// user's earlier attempts with an unknown outcome.
+    pub async fn send(&mut self, unconfirmed: &[Rc<Change>]) -> Outcome {
         let Expiry::After(seconds) = self.expiry else {
-            return self.commit().await;
+            return self.commit(unconfirmed).await;
         };
         let lease = match self.grant_lease(seconds).await {
             Ok(lease) => lease,
             Err(reason) => return Outcome::Failed(t!("data.no_lease", reason)),
         };
         self.lease = Some(lease);
-        let outcome = self.commit().await;
+        let outcome = self.commit(unconfirmed).await;
         // After any other failure the key may be attached, and revoking would delete it.
         if matches!(outcome, Outcome::Conflict(_)) {
             let revoke = Request {
@@ -157,15 +202,48 @@ impl Change {
         Ok(granted.lease)
     }
 
-    /// Writes or deletes the key. After a conflict, reads it again to explain that.
-    async fn commit(&self) -> Outcome {
-        let unknown_outcome = |err: String| {
-            let advice = t!("data.maybe_applied");
-            Outcome::Failed(format!("{err}. {advice}"))
-        };
+    /// Writes or deletes the key. The user's own earlier attempts are no conflict.
+    async fn commit(&mut self, unconfirmed: &[Rc<Change>]) -> Outcome {
+        let is_deletion = |change: &Change| change.value.is_none();
+        match self.attempt().await {
+            Outcome::Conflict(Conflict::Changed(current))
+                if self.supersedes(&current, unconfirmed) =>
+            {
+                self.replaces = Some(current);
+                self.attempt().await
+            }
+            Outcome::Conflict(Conflict::Deleted(_))
+                if is_deletion(self) && unconfirmed.iter().any(|earlier| is_deletion(earlier)) =>
+            {
+                Outcome::Found(0)
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Reads the key after a response that leaves the outcome open.
+    async fn look_up_outcome(&self, err: String) -> Outcome {
+        let page = Query::full_value(&self.key, LATEST_REVISION).fetch().await;
+        // A stale copy may lack a key that still exists.
+        if let Ok(page) = page
+            && page.stale.is_none()
+        {
+            match page.entries.first().filter(|entry| !entry.is_deletion()) {
+                Some(current) if self.has_written(current) => {
+                    return Outcome::Found(current.mod_revision);
+                }
+                None if self.value.is_none() => return Outcome::Found(0),
+                _ => {}
+            }
+        }
+        Outcome::Unknown(format!("{err}. {}", t!("data.maybe_applied")))
+    }
+
+    /// Sends the write once. Unless it succeeds, reads the key again to explain that.
+    async fn attempt(&self) -> Outcome {
         let reply = match self.write().await {
             Ok(reply) => reply,
-            Err(err) => return unknown_outcome(err.into()),
+            Err(err) => return self.look_up_outcome(err.into()).await,
         };
         match reply.status {
             200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),
@@ -174,6 +252,10 @@ impl Change {
                 .fetch_first()
                 .await
             {
+                // A browser or a proxy may also have repeated the request.
+                Ok(Some(current)) if self.has_written(&current) => {
+                    Outcome::Found(current.mod_revision)
+                }
                 Ok(Some(current)) => Outcome::Conflict(Conflict::Changed(current)),
                 Ok(None) => {
                     let ended = self.ended_lease(reply.range.clone()).await;
@@ -187,7 +269,7 @@ impl Change {
                 Some(ended) => Outcome::Conflict(ended),
                 None => Outcome::Failed(describe_problem(&reply)),
             },
-            _ if reply.may_have_executed() => unknown_outcome(describe_problem(&reply)),
+            _ if reply.may_have_executed() => self.look_up_outcome(describe_problem(&reply)).await,
             _ => Outcome::Failed(describe_problem(&reply)),
         }
     }
@@ -203,6 +285,45 @@ impl Change {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn version(revision: u64, value: &str, lease: Option<i64>) -> Entry {
+        let mut entry = Entry::default();
+        entry.name = b"k".to_vec();
+        entry.data = value.into();
+        entry.mod_revision = revision;
+        entry.lease = lease;
+        entry
+    }
+
+    /// A change of revision 5, which has no lease.
+    fn save(value: &str, new_lease: Option<i64>) -> Rc<Change> {
+        Rc::new(Change {
+            key: b"k".to_vec(),
+            value: Some(value.into()),
+            expiry: new_lease.map_or(Expiry::Unchanged, |_| Expiry::After(9)),
+            replaces: Some(Rc::new(version(5, "old", None))),
+            lease: new_lease,
+            range: None,
+        })
+    }
+
+    #[test]
+    fn own_write_is_newer_and_has_the_value_and_the_lease() {
+        assert!(save("a", None).has_written(&version(6, "a", None)));
+        assert!(save("a", Some(7)).has_written(&version(6, "a", Some(7))));
+        assert!(!save("old", None).has_written(&version(5, "old", None)));
+        assert!(!save("a", None).has_written(&version(6, "b", None)));
+        assert!(!save("a", None).has_written(&version(6, "a", Some(7))));
+    }
+
+    #[test]
+    fn retry_replaces_only_an_earlier_attempt() {
+        let earlier = [save("a", None), save("b", Some(7))];
+        assert!(save("c", None).supersedes(&version(6, "a", None), &earlier));
+        assert!(save("b", Some(8)).supersedes(&version(6, "b", Some(7)), &earlier));
+        assert!(!save("c", None).supersedes(&version(6, "theirs", None), &earlier));
+        assert!(!save("c", None).supersedes(&version(6, "b", Some(7)), &earlier));
+    }
 
     #[test]
     fn request_keeps_or_restores_lease() {

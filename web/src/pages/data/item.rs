@@ -3,8 +3,9 @@
 //! Saving changes only what was edited. The editor holds the stored text rather than the formatted text,
 //! and the key keeps its lease and its line endings (see `line_endings`).
 
-pub mod draft;
+mod draft;
 mod editor;
+pub mod edits;
 mod syntax;
 mod versions;
 
@@ -14,10 +15,12 @@ use super::value::{self, ValueFormat};
 use super::{
     DataProps, bulk, bytes, choice, failed, focus, json, lease, line_endings, list, upload,
 };
+use crate::base::browser::find;
 use crate::base::text::t;
 use crate::base::units::grouped;
 use crate::model::action::Action;
 use draft::Draft;
+use edits::{KeyEdit, Response};
 use raftwerk_kv::MAX_VALUE_BYTES;
 use std::rc::Rc;
 use versions::{Compare, SelectedVersion};
@@ -59,7 +62,23 @@ pub enum Msg {
     Cancel,
     /// Sends the change, which replaces only this version, or creates the key.
     Send(EditKind, Option<Rc<Entry>>),
-    Finished(EditKind, Rc<Outcome>),
+    Response(Response),
+}
+
+impl Msg {
+    /// Whether the message leaves the edit alone, and so is allowed while its request is pending.
+    fn is_allowed_while_pending(&self) -> bool {
+        matches!(
+            self,
+            Msg::History(_)
+                | Msg::Lease(_)
+                | Msg::CurrentLoaded(_)
+                | Msg::SetFormat(_)
+                | Msg::ShowAll
+                | Msg::Compare(_)
+                | Msg::Response(_)
+        )
+    }
 }
 
 /// The kind of change to the key.
@@ -97,19 +116,13 @@ pub struct KeyDetails {
     shows_all: bool,
     /// The key's lease, while it is being polled.
     lease: Option<PolledLease>,
-    /// The version that is open in the list of versions.
-    selected: Option<Rc<SelectedVersion>>,
     /// What the user chose to compare the open version with, if anything.
     compare: Option<Compare>,
-    draft: Option<Draft>,
+    edit: KeyEdit,
     /// The message that awaits confirmation, because it discards an edit.
     pending_discard: Option<Msg>,
-    /// The version that the user has seen and is about to delete.
-    deleting: Option<Rc<Entry>>,
-    /// A change is in flight, or its result has not been read back yet.
-    busy: bool,
-    /// The last change failed, or its outcome is unknown.
-    failed_change: Option<(EditKind, Rc<Outcome>)>,
+    /// A change has succeeded, but its result has not been read back yet.
+    is_reloading: bool,
     /// The cached HTML of the current value. A lease countdown re-renders the component every
     /// second, which is too often for a 1 MB value.
     value_html: Html,
@@ -126,32 +139,40 @@ impl Component for KeyDetails {
     fn create(ctx: &Context<KeyDetails>) -> KeyDetails {
         let location = &ctx.props().location;
         let key = bytes::unescape_key(location.key.as_deref().unwrap_or_default());
+        let mut stash = ctx.props().edits.borrow_mut();
+        stash.on_response = ctx.link().callback(Msg::Response);
         let mut item = KeyDetails {
-            draft: Draft::resume(&ctx.props().drafts, &key, &location.prefix),
+            edit: stash.resume(&key, &location.prefix),
             focus: Some("#data-name"),
             key,
             ..KeyDetails::default()
         };
+        item.selected_html = item.render_selected(ctx);
         item.start_polling(ctx);
         item
     }
 
     fn destroy(&mut self, ctx: &Context<KeyDetails>) {
-        if let Some(draft) = self.draft.take() {
-            draft.stash(&ctx.props().drafts, &self.key);
-            // The list marks stashed drafts, but has already been rendered.
-            let on_update = ctx.props().bulk.borrow().on_update.clone();
-            on_update.emit(bulk::Update::Redraw);
-        }
+        let props = ctx.props();
+        let edit = std::mem::take(&mut self.edit);
+        props.edits.borrow_mut().stash(&self.key, edit);
+        // The list marks stashed edits, but has already been rendered.
+        bulk::notify(&props.bulk, bulk::Update::Redraw);
     }
 
     fn rendered(&mut self, _: &Context<KeyDetails>, _: bool) {
-        if let Some(wanted) = self.focus.take() {
+        // A late response must not take the focus from a search that the user is typing.
+        if let Some(wanted) = self.focus.take()
+            && find("#data-find:focus").is_none()
+        {
             focus(&[wanted, "#data-title"]);
         }
     }
 
     fn update(&mut self, ctx: &Context<KeyDetails>, msg: Msg) -> bool {
+        if self.edit.is_pending && !msg.is_allowed_while_pending() {
+            return false;
+        }
         let invalidates_values = matches!(
             msg,
             Msg::CurrentLoaded(_)
@@ -171,12 +192,12 @@ impl Component for KeyDetails {
             Msg::ShowAll => self.shows_all = true,
             Msg::ListEarlier => {
                 self.expansions += 1;
-                self.selected = None;
+                self.edit.selected = None;
                 self.start_polling(ctx);
             }
             Msg::SelectVersion(index) => self.select_version(ctx, index),
             Msg::VersionLoaded(selected) => {
-                self.selected = Some(selected);
+                self.edit.selected = Some(selected);
                 self.compare = None;
                 // Focusing scrolls the version into view. Skip that for a deleted key, whose last
                 // version opens without a click.
@@ -184,26 +205,32 @@ impl Component for KeyDetails {
             }
             Msg::Compare(compare) => self.compare = Some(compare),
             Msg::Edit(original) => {
-                let name = self.draft.take().map(|draft| draft.name);
-                self.draft = Some(Draft::of(original, name.unwrap_or_default()));
-                self.failed_change = None;
+                let name = self.edit.draft.take().map(|draft| draft.name);
+                self.edit.draft = Some(Draft::of(original, name.unwrap_or_default()));
+                self.edit.failed_change = None;
                 self.pending_discard = None;
                 self.focus = Some("#data-value");
             }
             Msg::Name(name) => {
                 // A conflict for the previous name does not apply to the new name.
-                self.failed_change = None;
-                self.draft
+                self.edit.failed_change = None;
+                self.edit
+                    .draft
                     .iter_mut()
                     .for_each(|draft| draft.name.clone_from(&name));
             }
-            Msg::Text(field) => self.draft.iter_mut().for_each(|draft| draft.edit(&field)),
+            Msg::Text(field) => self
+                .edit
+                .draft
+                .iter_mut()
+                .for_each(|draft| draft.edit(&field)),
             Msg::Indent => {
-                if let Some(draft) = &mut self.draft {
+                if let Some(draft) = &mut self.edit.draft {
                     draft.edit(&json::indented(&line_endings::normalize(&draft.text)));
                 }
             }
             Msg::Ttl(ttl) => self
+                .edit
                 .draft
                 .iter_mut()
                 .for_each(|draft| draft.ttl.clone_from(&ttl)),
@@ -214,17 +241,19 @@ impl Component for KeyDetails {
                 }
             }),
             Msg::FileRead(value) => {
-                if let Some(draft) = &mut self.draft {
+                if let Some(draft) = &mut self.edit.draft {
                     draft.set_value(value);
                 }
                 self.pending_discard = None;
-                self.failed_change = None;
+                self.edit.failed_change = None;
                 self.focus = Some("#data-upload");
             }
             Msg::FileRejected(err) => {
-                self.failed_change = Some((EditKind::Save, Rc::new(Outcome::Failed(err))));
+                self.edit.failed_change = Some((EditKind::Save, Rc::new(Outcome::Failed(err))));
             }
-            Msg::ConfirmDiscard(msg) if self.draft.as_ref().is_some_and(Draft::has_new_value) => {
+            Msg::ConfirmDiscard(msg)
+                if self.edit.draft.as_ref().is_some_and(Draft::has_new_value) =>
+            {
                 self.pending_discard = Some(*msg);
                 self.focus = Some("#data-keep");
             }
@@ -234,15 +263,16 @@ impl Component for KeyDetails {
                 self.focus = Some("#data-value");
             }
             Msg::ConfirmDelete(version) => {
-                self.deleting = Some(version);
-                self.failed_change = None;
+                self.edit.deleting = Some(version);
+                self.edit.failed_change = None;
                 self.focus = Some("#data-cancel");
             }
             Msg::Cancel => {
-                self.draft = None;
-                self.deleting = None;
+                self.edit.draft = None;
+                self.edit.deleting = None;
+                self.edit.unconfirmed.clear();
                 self.pending_discard = None;
-                self.failed_change = None;
+                self.edit.failed_change = None;
                 self.focus = Some("#data-edit");
                 if self.is_new_key() {
                     let props = ctx.props();
@@ -251,30 +281,13 @@ impl Component for KeyDetails {
                         .emit(Action::Browse(props.location.with(None)));
                 }
             }
-            Msg::Send(kind, replaces) => {
-                let Some(change) = self.change(kind, replaces) else {
-                    return false;
-                };
-                self.busy = true;
-                self.pending_discard = None;
-                self.failed_change = None;
-                // Stop polling, because a response from before the change would clear `busy`.
-                self.poll_handle = None;
-                self.deleting = change.replaces.clone().filter(|_| kind == EditKind::Delete);
-                let deleting = self.deleting.clone();
-                let session = ctx.props().bulk.clone();
-                let link = ctx.link().clone();
-                spawn_local(async move {
-                    let outcome = Rc::new(change.send().await);
-                    link.send_message(Msg::Finished(kind, outcome.clone()));
-                    if let (Outcome::Done(_), Some(version)) = (&*outcome, deleting) {
-                        bulk::record_deletion(&session, &version);
-                    }
-                });
-            }
-            Msg::Finished(kind, outcome) => self.on_change_finished(ctx, kind, outcome),
+            Msg::Send(kind, replaces) => self.send(ctx, kind, replaces),
+            Msg::Response(response) => self.on_response(ctx, &response),
         }
-        self.draft.iter_mut().for_each(Draft::update_unload_warning);
+        self.edit
+            .draft
+            .iter_mut()
+            .for_each(Draft::update_unload_warning);
         if invalidates_values {
             self.value_html = self.render_value(ctx);
             self.selected_html = self.render_selected(ctx);
@@ -300,7 +313,7 @@ impl Component for KeyDetails {
                 </div>
                 <p id="data-facts" class="soft">{ self.metadata_line() }</p>
                 <div id="data-now">
-                    if let Some(draft) = &self.draft {
+                    if let Some(draft) = &self.edit.draft {
                         { self.editor(ctx, draft) }
                     } else {
                         { self.read_notices() }
@@ -328,6 +341,11 @@ impl KeyDetails {
         self.key.is_empty()
     }
 
+    /// Whether a change is in flight, or its result has not been read back yet.
+    fn is_busy(&self) -> bool {
+        self.edit.is_pending || self.is_reloading
+    }
+
     /// The displayed revision of the key, or 0 if it does not exist.
     fn revision(&self) -> u64 {
         self.current.as_ref().map_or(0, |entry| entry.mod_revision)
@@ -348,7 +366,7 @@ impl KeyDetails {
 
     /// Handles a response with the key's versions. Returns whether anything changed.
     fn on_history(&mut self, ctx: &Context<KeyDetails>, result: Rc<QueryResult>) -> bool {
-        let was_busy = std::mem::take(&mut self.busy);
+        let was_reloading = std::mem::take(&mut self.is_reloading);
         let Ok(page) = &*result else {
             if matches!(&*result, Err(err) if err.is_denied()) {
                 self.history = None;
@@ -374,11 +392,12 @@ impl KeyDetails {
                     });
                 });
                 // A change is not finished until its new value has loaded.
-                self.busy = was_busy;
+                self.is_reloading = was_reloading;
             }
             Some(_) => {}
             // The key has just been deleted, or did not exist when it was opened.
-            None if self.current.is_some() || is_first => {
+            // A restore that was started earlier keeps its version open.
+            None if self.current.is_some() || is_first && self.edit.selected.is_none() => {
                 self.forget_values();
                 // For a deleted key, open the last version before the deletion.
                 let before_deletion = 1;
@@ -386,16 +405,16 @@ impl KeyDetails {
             }
             None => {}
         }
-        has_changed || was_busy
+        has_changed || was_reloading
     }
 
     fn forget_values(&mut self) {
-        if self.deleting.take().is_some() {
-            self.failed_change = None;
+        if self.edit.deleting.take().is_some() {
+            self.edit.failed_change = None;
         }
         self.current = None;
         self.lease = None;
-        self.selected = None;
+        self.edit.selected = None;
         self.value_html = Html::default();
         self.selected_html = Html::default();
     }
@@ -421,10 +440,7 @@ impl KeyDetails {
                 }
             });
         }
-        // Polling is stopped while a change is in flight, and `busy` must then stay set.
-        if self.poll_handle.is_some() {
-            self.busy = false;
-        }
+        self.is_reloading = false;
         self.current = Some(entry);
     }
 
@@ -432,11 +448,11 @@ impl KeyDetails {
     fn new_value(&self, kind: EditKind) -> Option<(&[u8], Option<i64>)> {
         match kind {
             EditKind::Restore => {
-                let (version, _) = self.selected.as_ref()?.values.as_ref().ok()?;
+                let (version, _) = self.edit.selected.as_ref()?.values.as_ref().ok()?;
                 Some((&version.data, version.lease))
             }
             EditKind::Save => {
-                let draft = self.draft.as_ref()?;
+                let draft = self.edit.draft.as_ref()?;
                 let lease = draft.original.as_ref().and_then(|original| original.lease);
                 Some((draft.value(), lease))
             }
@@ -455,14 +471,19 @@ impl KeyDetails {
                 .map(|(value, lease)| (Some(value.to_vec()), lease))?,
         };
         let mut expiry = Expiry::Unchanged;
-        if let Some(draft) = self.draft.as_ref().filter(|_| kind == EditKind::Save) {
+        if let Some(draft) = self.edit.draft.as_ref().filter(|_| kind == EditKind::Save) {
             expiry = draft.expiry()?;
             if self.is_new_key() {
                 key = bytes::unescape_key(&draft.name);
             }
         }
         // This edit may be a retry after a conflict.
-        match self.failed_change.as_ref().map(|(_, outcome)| &**outcome) {
+        match self
+            .edit
+            .failed_change
+            .as_ref()
+            .map(|(_, outcome)| &**outcome)
+        {
             // The key was deleted when its lease ended, so recreate it without one.
             Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if replaces.is_none() => lease = None,
             // A request with a lease must name the key's range, which the conflict reported.
@@ -479,36 +500,65 @@ impl KeyDetails {
         })
     }
 
-    fn on_change_finished(
-        &mut self,
-        ctx: &Context<KeyDetails>,
-        kind: EditKind,
-        outcome: Rc<Outcome>,
-    ) {
-        let props = ctx.props();
-        self.start_polling(ctx);
-        if !matches!(*outcome, Outcome::Conflict(Conflict::Changed(_))) {
-            self.deleting = None;
-        }
-        let Outcome::Done(at) = &*outcome else {
-            self.busy = false;
-            self.failed_change = Some((kind, outcome));
-            self.focus = Some("#data-conflict");
+    /// Sends a change. Its response goes to the edit, wherever that is by then.
+    fn send(&mut self, ctx: &Context<KeyDetails>, kind: EditKind, replaces: Option<Rc<Entry>>) {
+        let Some(mut change) = self.change(kind, replaces) else {
             return;
         };
-        let done = match kind {
-            EditKind::Save => t!("data.written_as", at),
-            EditKind::Restore => t!("data.restored_as", at),
+        self.edit.is_pending = true;
+        self.edit.failed_change = None;
+        // The edit must not change under the request, as it would if the key disappeared.
+        self.poll_handle = None;
+        self.edit.deleting = change.replaces.clone().filter(|_| kind == EditKind::Delete);
+        self.pending_discard = None;
+        let unconfirmed = self.edit.unconfirmed.clone();
+        let key = self.key.clone();
+        let props = ctx.props().clone();
+        spawn_local(async move {
+            let outcome = Rc::new(change.send(&unconfirmed).await);
+            if let Some(version) = &change.replaces
+                && kind == EditKind::Delete
+                && outcome.is_success()
+            {
+                bulk::record_deletion(&props.bulk, version);
+            }
+            let response = Response {
+                kind,
+                change: Rc::new(change),
+                outcome,
+            };
+            let is_stashed = props.edits.borrow_mut().apply(&key, &response);
+            if is_stashed {
+                let name = list::shortened(&bytes::escape_key(&response.change.key));
+                let text = format!("{name}: {}", response.describe());
+                props.dispatch.emit(Action::Toast(text));
+            } else {
+                let on_response = props.edits.borrow().on_response.clone();
+                on_response.emit(response);
+            }
+            bulk::notify(&props.bulk, bulk::Update::Reload);
+        });
+    }
+
+    fn on_response(&mut self, ctx: &Context<KeyDetails>, response: &Response) {
+        let props = ctx.props();
+        self.edit.on_response(response);
+        // This drops any read from before the change, which would end `is_reloading`.
+        self.start_polling(ctx);
+        if !response.outcome.is_success() {
+            self.focus = Some("#data-conflict");
+            return;
+        }
+        self.is_reloading = true;
+        if response.kind == EditKind::Delete {
             // The undo bar reports it.
-            EditKind::Delete => return,
-        };
-        props.dispatch.emit(Action::Toast(done));
-        self.selected = None;
+            self.focus = Some("#bulk-last");
+            return;
+        }
+        props.dispatch.emit(Action::Toast(response.describe()));
         self.focus = Some("#data-title");
-        // Saving closes the editor. If it created a new key, open that key.
-        let draft = self.draft.take_if(|_| kind == EditKind::Save);
-        if let Some(draft) = draft.filter(|_| self.is_new_key()) {
-            let created = props.location.with(Some(&bytes::unescape_key(&draft.name)));
+        if self.is_new_key() {
+            let created = props.location.with(Some(&response.change.key));
             props.dispatch.emit(Action::Browse(created));
         }
     }

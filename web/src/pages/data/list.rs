@@ -265,15 +265,11 @@ impl ListResult {
             ),
         };
         let to = to.unwrap_or_else(|| props.location.with(Some(&entry.name)));
-        let drafts = props.drafts.borrow();
-        let has_draft = entry.keys == 0
-            && to != props.location
-            && drafts.iter().any(|(key, _)| *key == entry.name);
         let inner = html! { <>
             { self.name(&entry.name) }
             { preview(entry, None) }
             <span class="fact">
-                if has_draft { <span class="badge unsaved">{ t!("data.unsaved") }</span> }
+                if entry.keys == 0 { { props.edit_badge(&entry.name) } }
                 if entry.lease.is_some() { <span class="badge">{ "lease" }</span> }
                 { detail }
             </span>

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, cli};
 
 /// Clicks the button `#data-{id}` as soon as it is enabled.
-async fn press(browser: &Browser, id: &str) -> Result<()> {
+pub async fn press(browser: &Browser, id: &str) -> Result<()> {
     browser.click(&format!("#data-{id}:enabled")).await
 }
 

@@ -87,7 +87,9 @@ impl History {
         self.push(entry);
     }
 
-    pub fn record_deletion(&mut self, change: Change) {
+    /// Records a key's deletion, below the newest entry if `keeps_newest`.
+    pub fn record_deletion(&mut self, change: Change, keeps_newest: bool) {
+        let newest = self.0.pop_if(|_| keeps_newest);
         self.push(Entry {
             title: t!("bulk.delete_title", name = display(&change.key)),
             bytes: size(&change),
@@ -95,6 +97,9 @@ impl History {
             is_complete: true,
             ..Entry::default()
         });
+        if let Some(newest) = newest {
+            self.push(Rc::unwrap_or_clone(newest));
+        }
     }
 
     fn push(&mut self, entry: Entry) {

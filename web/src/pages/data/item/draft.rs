@@ -1,20 +1,12 @@
-//! An unsaved edit. It survives navigation within the page, and warns before the page is left.
+//! The editor's contents, which warn before the page is left with them unsaved.
 
 use super::syntax::Syntax;
-use crate::base::handle::Handle;
-use crate::base::text::t;
 use crate::pages::data::change::Expiry;
 use crate::pages::data::query::Entry;
-use crate::pages::data::{bytes, line_endings, unload};
+use crate::pages::data::{line_endings, unload};
 use gloo_events::EventListener;
 use raftwerk_kv::MAX_LEASE_SECONDS;
 use std::rc::Rc;
-
-/// The maximum number of stashed drafts.
-const MAX_DRAFTS: usize = 16;
-
-/// Stashed drafts by key, oldest first. They outlive the editor, which closes on any navigation.
-pub type Drafts = Handle<Vec<(Vec<u8>, Draft)>>;
 
 /// Unsaved edits.
 pub struct Draft {
@@ -45,35 +37,6 @@ impl Draft {
         draft
     }
 
-    /// Takes a key's stashed draft. A new key always gets a draft, initially named after the prefix.
-    pub fn resume(drafts: &Drafts, key: &[u8], prefix: &str) -> Option<Draft> {
-        let mut drafts = drafts.borrow_mut();
-        let index = drafts.iter().position(|(draft_key, _)| draft_key == key);
-        let stashed = index.map(|index| drafts.remove(index).1);
-        stashed.or_else(|| key.is_empty().then(|| Draft::of(None, prefix.to_string())))
-    }
-
-    /// Stashes the draft if it has edits.
-    pub fn stash(self, drafts: &Drafts, key: &[u8]) {
-        if self.is_edited() {
-            let mut drafts = drafts.borrow_mut();
-            if drafts.len() == MAX_DRAFTS {
-                drafts.remove(0);
-            }
-            drafts.push((key.to_vec(), self));
-        }
-    }
-
-    /// Names the draft that stashing another one would discard.
-    pub fn next_evicted(drafts: &Drafts) -> Option<String> {
-        let drafts = drafts.borrow();
-        let (key, _) = drafts.first().filter(|_| drafts.len() == MAX_DRAFTS)?;
-        Some(match &key[..] {
-            [] => t!("data.new_key").to_string(),
-            key => bytes::escape_key(key),
-        })
-    }
-
     pub fn value(&self) -> &[u8] {
         self.binary.as_deref().unwrap_or(self.text.as_bytes())
     }
@@ -89,7 +52,7 @@ impl Draft {
         self.value() != self.original_value()
     }
 
-    fn is_edited(&self) -> bool {
+    pub fn is_edited(&self) -> bool {
         self.has_new_value() || !self.ttl.is_empty()
     }
 

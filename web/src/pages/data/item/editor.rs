@@ -26,7 +26,16 @@ impl KeyDetails {
         msg: Msg,
     ) -> Option<Callback<MouseEvent>> {
         let props = ctx.props();
-        (props.unlocked && !props.past && !self.busy).then(|| callback_for(ctx, msg))
+        (props.unlocked && !props.past && !self.is_busy()).then(|| callback_for(ctx, msg))
+    }
+
+    /// The click handler of a button that alters the edit, or `None` while its request is pending.
+    pub(super) fn edit_handler(
+        &self,
+        ctx: &Context<KeyDetails>,
+        msg: Msg,
+    ) -> Option<Callback<MouseEvent>> {
+        (!self.edit.is_pending).then(|| callback_for(ctx, msg))
     }
 
     pub(super) fn buttons_if_unlocked(
@@ -39,7 +48,7 @@ impl KeyDetails {
 
     /// The buttons below the value.
     pub(super) fn buttons(&self, ctx: &Context<KeyDetails>) -> Html {
-        if let Some(version) = &self.deleting {
+        if let Some(version) = &self.edit.deleting {
             return self.confirm_deletion(ctx, version);
         }
         let edit = self.change_handler(ctx, Msg::Edit(self.current.clone()));
@@ -64,7 +73,7 @@ impl KeyDetails {
 
     /// The question before a deletion. After a conflict, that view asks instead.
     fn confirm_deletion(&self, ctx: &Context<KeyDetails>, version: &Rc<Entry>) -> Html {
-        if self.failed_change.is_some() {
+        if self.edit.failed_change.is_some() {
             return html! {};
         }
         html! {
@@ -85,7 +94,7 @@ impl KeyDetails {
         let delete = Msg::Send(EditKind::Delete, Some(version.clone()));
         let onclick = self.change_handler(ctx, delete).map(single_click);
         let delete = html! { <button {id} class="destructive" disabled={onclick.is_none()} {onclick}>{ label }</button> };
-        let cancel = (!self.busy).then(|| callback_for(ctx, Msg::Cancel));
+        let cancel = self.edit_handler(ctx, Msg::Cancel);
         html! { <>
             if version.lease.is_some() { <p class="soft">{ t!("data.deletes_leased") }</p> }
             <div class="row">
@@ -107,6 +116,7 @@ impl KeyDetails {
             Msg::Ttl(event.target_unchecked_into::<HtmlInputElement>().value())
         });
         let on_file = link.callback(Msg::ReadFile);
+        let is_pending = self.edit.is_pending;
         let text = AttrValue::from(line_endings::normalize(&draft.text));
         let lines = text.split('\n').count();
         // A wrapped line would push the following ones away from their numbers.
@@ -121,7 +131,7 @@ impl KeyDetails {
             <div class="editor" ondrop={upload::drop_handler(on_file.clone())}>
                 if self.is_new_key() {
                     <input id="data-name" aria-label={t!("data.key")} placeholder={t!("data.key")} spellcheck="false" autocapitalize="off" autocorrect="off"
-                        readonly={draft.original.is_some()} value={draft.name.clone()} oninput={on_name_input} />
+                        autocomplete="off" readonly={draft.original.is_some() || is_pending} value={draft.name.clone()} oninput={on_name_input} />
                 }
                 if let Some(binary) = &draft.binary {
                     { self.read_notices() }
@@ -133,7 +143,7 @@ impl KeyDetails {
                         <div class="numbered">
                             <LineNumbers {lines} />
                             <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} spellcheck="false" autocapitalize="off" autocorrect="off"
-                                {wrap} readonly={self.busy} value={text.clone()} {oninput} {onscroll} />
+                                autocomplete="off" {wrap} readonly={self.is_busy()} value={text.clone()} {oninput} {onscroll} />
                         </div>
                     </div>
                     if let Some(syntax) = draft.syntax(&self.key) { <SyntaxCheck {syntax} {text} /> }
@@ -141,12 +151,16 @@ impl KeyDetails {
                 <div class="row">
                     <label class="row grow soft">{ t!("data.ttl") }
                         <input id="data-ttl" inputmode="numeric" autocomplete="off" aria-describedby="data-hint"
-                            value={draft.ttl.clone()} oninput={on_ttl_input} />
+                            readonly={is_pending} value={draft.ttl.clone()} oninput={on_ttl_input} />
                     </label>
-                    if json::is_json(&draft.text) { { button("data-indent", t!("data.format"), Some(callback_for(ctx, Msg::Indent))) } }
-                    { upload::picker("data-upload", t!("data.load_file"), &on_file) }
+                    if json::is_json(&draft.text) { { button("data-indent", t!("data.format"), self.edit_handler(ctx, Msg::Indent)) } }
+                    if is_pending {
+                        { button("data-upload", t!("data.load_file"), None) }
+                    } else {
+                        { upload::picker("data-upload", t!("data.load_file"), &on_file) }
+                    }
                 </div>
-                if let Some(key) = Draft::next_evicted(&ctx.props().drafts) {
+                if let Some(key) = ctx.props().edits.borrow().next_evicted() {
                     <p class="note">{ t!("data.drafts_full", key) }</p>
                 }
                 <div class="row">{ self.save_or_discard(ctx, draft) }</div>
@@ -168,16 +182,17 @@ impl KeyDetails {
         let save = self.change_handler(ctx, Msg::Send(EditKind::Save, original.cloned()));
         let save = save.filter(|_| has_name && draft.expiry().is_some());
         let hint = match draft.expiry() {
+            _ if self.edit.is_pending => t!("data.saving").to_string(),
             None => t!("data.invalid_ttl", max = grouped(MAX_LEASE_SECONDS)),
             Some(Expiry::After(seconds)) => t!("data.sets_ttl", time = format_ttl(seconds)),
             Some(Expiry::Never) => t!("data.never_expires").to_string(),
             Some(Expiry::Unchanged) if is_leased => t!("data.keeps_lease").to_string(),
             Some(Expiry::Unchanged) => String::new(),
         };
-        let cancel = callback_for(ctx, Msg::ConfirmDiscard(Box::new(Msg::Cancel)));
+        let cancel = self.edit_handler(ctx, Msg::ConfirmDiscard(Box::new(Msg::Cancel)));
         html! { <>
             { KeyDetails::buttons_if_unlocked(ctx, "data-arm", button("data-save", t!("data.save"), save)) }
-            { button("data-cancel", t!("common.cancel"), Some(cancel)) }
+            { button("data-cancel", t!("common.cancel"), cancel) }
             <span id="data-hint" class="soft grow" role="status">{ hint }</span>
         </> }
     }
@@ -190,7 +205,7 @@ impl KeyDetails {
         ctx: &Context<KeyDetails>,
         is_in_open_version: bool,
     ) -> Html {
-        let failed = self.failed_change.as_ref();
+        let failed = self.edit.failed_change.as_ref();
         let Some((kind, outcome)) =
             failed.filter(|(kind, _)| (*kind == EditKind::Restore) == is_in_open_version)
         else {
@@ -208,27 +223,23 @@ impl KeyDetails {
                 </div>
             }
         };
-        match &**outcome {
-            Outcome::Done(_) => html! {},
-            Outcome::Failed(message) => conflict::view(message, &[], html! {}),
-            Outcome::Conflict(Conflict::Deleted(_)) if *kind == EditKind::Delete => {
-                conflict::view(t!("data.was_deleted"), &[], html! {})
+        let conflict = match &**outcome {
+            Outcome::Done(_) | Outcome::Found(_) => return html! {},
+            Outcome::Failed(message) | Outcome::Unknown(message) => {
+                return conflict::view(message, &[], html! {});
             }
-            Outcome::Conflict(Conflict::Deleted(_)) => conflict::view(
-                t!("data.was_deleted"),
-                &[],
-                retry(t!("data.recreate"), None),
-            ),
-            Outcome::Conflict(Conflict::LeaseEnded(lease)) => {
-                let buttons = retry(t!("data.recreate_without_lease"), None);
-                conflict::view(&t!("data.lost_lease", lease), &[], buttons)
+            Outcome::Conflict(conflict) => conflict,
+        };
+        let reason = &conflict.describe(self.is_new_key());
+        match conflict {
+            Conflict::Deleted(_) if *kind == EditKind::Delete => {
+                conflict::view(reason, &[], html! {})
             }
-            Outcome::Conflict(Conflict::Changed(current)) => {
-                let reason = if self.is_new_key() {
-                    t!("data.exists")
-                } else {
-                    t!("data.has_changed")
-                };
+            Conflict::Deleted(_) => conflict::view(reason, &[], retry(t!("data.recreate"), None)),
+            Conflict::LeaseEnded(_) => {
+                conflict::view(reason, &[], retry(t!("data.recreate_without_lease"), None))
+            }
+            Conflict::Changed(current) => {
                 let buttons = match kind {
                     EditKind::Save => retry(t!("data.overwrite"), Some(current)),
                     EditKind::Restore => retry(t!("data.restore_anyway"), Some(current)),
@@ -242,7 +253,7 @@ impl KeyDetails {
                     revision: current.mod_revision,
                     lease: current.lease,
                     value: &current.data,
-                    seen: self.deleting.as_ref().map(|version| &version.data[..]),
+                    seen: self.edit.deleting.as_ref().map(|version| &version.data[..]),
                     new: self.new_value(*kind).map(|(value, _)| value),
                 };
                 conflict::view(reason, &[unseen], buttons)

@@ -66,13 +66,17 @@ impl KeyDetails {
     /// The listed versions. The list is frozen while a version is open, so that its index stays
     /// valid.
     fn shown_history(&self) -> Option<&Rc<Page>> {
-        let frozen = self.selected.as_ref().map(|selected| &selected.history);
+        let frozen = self
+            .edit
+            .selected
+            .as_ref()
+            .map(|selected| &selected.history);
         frozen.or(self.history.as_ref())
     }
 
     /// The newest version that the user has seen. Neither the frozen list nor the editor shows later ones.
     fn seen_version(&self) -> Option<Rc<Entry>> {
-        if let Some(draft) = &self.draft {
+        if let Some(draft) = &self.edit.draft {
             return draft.original.clone();
         }
         let newest = self.shown_history()?.entries.first();
@@ -81,9 +85,11 @@ impl KeyDetails {
 
     /// Opens the version at `index` of the list, or closes it if it is already open.
     pub(super) fn select_version(&mut self, ctx: &Context<KeyDetails>, index: usize) {
-        self.failed_change
+        self.edit
+            .failed_change
             .take_if(|(kind, _)| *kind == EditKind::Restore);
         if self
+            .edit
             .selected
             .take_if(|selected| selected.index == index)
             .is_some()
@@ -116,7 +122,7 @@ impl KeyDetails {
 
     /// Renders the open version as a diff or as a plain value, with buttons to switch between them.
     pub(super) fn render_selected(&self, ctx: &Context<KeyDetails>) -> Html {
-        let (version, before) = match self.selected.as_ref().map(|selected| &selected.values) {
+        let (version, before) = match self.edit.selected.as_ref().map(|selected| &selected.values) {
             None => return html! {},
             Some(Err(err)) => return html! { <p class="wrong" role="alert">{ err }</p> },
             Some(Ok(values)) => values,
@@ -161,6 +167,7 @@ impl KeyDetails {
             return html! { <li key={revision}><p class="version"><b>{ t!("data.deleted") }</b><span />{ fact }</p></li> };
         }
         let selected = self
+            .edit
             .selected
             .as_ref()
             .filter(|selected| selected.index == index);
@@ -176,7 +183,7 @@ impl KeyDetails {
             <li key={revision}>
                 <button class="version" data-version={entry.version.to_string()}
                     aria-expanded={if selected.is_some() { "true" } else { "false" }}
-                    onclick={callback_for(ctx, Msg::SelectVersion(index))}>
+                    disabled={self.edit.is_pending} onclick={callback_for(ctx, Msg::SelectVersion(index))}>
                     <b>
                         { format!("Version {}", entry.version) }
                         if is_current { <span class="badge">{ "now" }</span> }
@@ -230,7 +237,7 @@ impl KeyDetails {
                 if !footer.is_empty() {
                     <p class="soft">{ footer }</p>
                 } else if has_more {
-                    <p>{ button("data-earlier", t!("data.earlier_versions"), Some(callback_for(ctx, Msg::ListEarlier))) }</p>
+                    <p>{ button("data-earlier", t!("data.earlier_versions"), self.edit_handler(ctx, Msg::ListEarlier)) }</p>
                 }
             </section>
         }
