@@ -40,7 +40,7 @@ impl App {
     }
 
     /// What the history entry must hold besides the URL of `state`.
-    pub(super) fn entry_state(&self, state: &UrlState) -> EntryState {
+    pub(super) fn entry_state(&self, state: &UrlState, location: Option<u64>) -> EntryState {
         let shared = self.shared.borrow();
         let run = if self.shows_range_copy() {
             self.own_run.as_ref().map(Recording::to_token)
@@ -52,6 +52,7 @@ impl App {
         let shows_sharded_run = self.router.shows_ranges && shared.live.is_none();
         let ranges = shared.sharded_link().filter(|_| !shows_sharded_run);
         EntryState {
+            location,
             playing: self.playing(),
             is_borrowed: shared.driver.is_borrowed(),
             run,

@@ -19,8 +19,8 @@ use crate::model::{lessons, setup};
 use crate::pages::export::save;
 use crate::pages::learn::progress;
 use crate::source::host::Host;
-use crate::source::live::Live;
 use crate::source::live::replay::{AtEnd, Replay};
+use crate::source::live::{Live, endpoint};
 use crate::source::ranges::link::Link;
 use raftwerk_wire::recording::ClusterRecording;
 use std::rc::Rc;
@@ -64,8 +64,9 @@ impl App {
                     .filter(|_| self.router.page.has_run()),
             },
             metrics: self.console.shows_metrics,
-            // The address bar must not name the keys of a user who has been signed out.
-            data: (self.console.shows_data && !self.needs_sign_in())
+            data: self
+                .console
+                .shows_data
                 .then(|| self.console.data_location.clone()),
             search: self.console.data_search.clone(),
         }
@@ -86,9 +87,13 @@ impl App {
         if shows_local_file || self.router.is_loading_recording {
             return false;
         }
-        let state = self.current_url_state();
+        let mut state = self.current_url_state();
+        let mut location = None;
+        if !endpoint::is_anonymous() {
+            location = self.router.private_locations.hide(&mut state);
+        }
         let (url, fits) = state.to_url(self.router.display_mode);
-        let entry = self.entry_state(&state);
+        let entry = self.entry_state(&state, location);
         // The address may be opened again in a new tab, which has no `EntryState`.
         if let Some(work) = self.shared.borrow().driver.own_work() {
             progress::remember_work(work);
@@ -118,9 +123,13 @@ impl App {
     pub(super) fn open_url_state(
         &mut self,
         ctx: &Context<Self>,
-        state: UrlState,
+        mut state: UrlState,
         entry: Option<EntryState>,
     ) {
+        let location = entry.as_ref().and_then(|entry| entry.location);
+        self.router.private_locations.restore(location, &mut state);
+        // The link may name keys, which must leave the address bar.
+        self.router.is_url_stale |= state.mode == Mode::Live;
         let playing = entry.as_ref().map(|entry| entry.playing);
         self.set_own_run_aside();
         // `raftwerk check --open` serves its failed run as a file, which loads in the background.

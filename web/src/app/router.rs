@@ -24,6 +24,7 @@ pub struct Router {
     /// Whether the recording that the URL names is still loading.
     pub is_loading_recording: bool,
     pub address_bar: url_state::AddressBar,
+    pub private_locations: url_state::PrivateLocations,
     /// Whether the URL may be out of date.
     pub is_url_stale: bool,
     /// Whether the run fits in the URL.
@@ -43,6 +44,7 @@ impl Router {
             shows_ranges: false,
             is_loading_recording: false,
             address_bar: url_state::AddressBar::default(),
+            private_locations: url_state::PrivateLocations::default(),
             is_url_stale: false,
             fits_in_url: true,
             bookmark: Handle::default(),

@@ -1,12 +1,15 @@
-//! Keeps the URL in sync with the current view, so that it is always a shareable link.
+//! Keeps the URL in sync with the current view, so that it is a shareable link. Only a signed-in user's
+//! keys are left out (`private`).
 //!
 //! The fragment after `#run=` holds the whole run and its position ([`Recording`]), and is never sent to a
 //! server. The query holds the mode, a live cluster's time, the node layout, the selection and the display
 //! mode. Unknown parameters are preserved. Short forms are also accepted: `?nodes=5&seed=4f2a&clients=2`
 //! and `?lesson=figure-8`.
 
+mod private;
 mod selection;
 
+pub use private::PrivateLocations;
 pub use selection::is_known;
 
 use crate::app::display_mode;
@@ -343,6 +346,8 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 pub struct EntryState {
     pub playing: bool,
+    /// The ID in [`PrivateLocations`] of the names that the URL omits.
+    pub location: Option<u64>,
     /// Whether the run is someone else's work on a lesson or a challenge.
     pub is_borrowed: bool,
     /// The token of the playground's own run, unless the URL has it.

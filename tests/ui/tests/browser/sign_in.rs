@@ -213,3 +213,59 @@ async fn page_shows_only_what_its_current_user_may_see() -> Result<()> {
     as_root("access revoke ada root")?;
     browser.wait_for("return !window.isOldPage").await.map(drop)
 }
+
+#[tokio::test]
+async fn nothing_of_a_login_outlasts_it() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let nodes = Cluster::start(&binary()?.to_string_lossy(), 1, &[]);
+    let url = nodes.url(1);
+    for line in [
+        "put vault/osprey falcon",
+        "put vault/heron falcon",
+        "access add-user root first",
+        "access grant root root",
+        "access enable",
+    ] {
+        cli(&url, &Vec::from_iter(line.split(' ')))?;
+    }
+    let link = format!("{url}/?mode=live&key=vault/osprey");
+    browser.goto(&link).await?;
+    browser.sign_in("root", "first").await?;
+    browser.wait_for_text("#data-title", "osprey").await?;
+    browser.click("[data-key='vault/heron']").await?;
+    browser.wait_for_text("#data-title", "heron").await?;
+    fill(&browser, "data-find", "hero").await?;
+    browser.click("#share-open").await?;
+    let shares_all = "return /data=vault.&search=hero&key=vault.heron$/.test(document.getElementById('share-link')?.value)";
+    browser.wait_for(shares_all).await?;
+    browser.click("#share-open").await?;
+    // Back and Forward still work.
+    browser.click("#tab-cluster").await?;
+    browser.find("[data-action=write]").await?;
+    for (step, key) in [(-1, "heron"), (-1, "osprey"), (1, "heron")] {
+        browser.script(&format!("history.go({step})")).await?;
+        browser.wait_for_text("#data-title", key).await?;
+    }
+    browser.click("#tab-cluster").await?;
+    browser.click("[data-action=write]").await?;
+    browser.click("#confirm").await?;
+    browser.wait_for_text(".feed", "You wrote demo/x").await?;
+    browser.click("#sign-out").await?;
+    browser
+        .wait_for("return document.title.startsWith('Sign in')")
+        .await?;
+
+    let history = browser
+        .devtools("Page.getNavigationHistory", json!({}))
+        .await?;
+    browser.script("history.back()").await?;
+    browser
+        .wait_for("return location.search.includes('data')")
+        .await?;
+    let stored = "return [{...localStorage}, {...sessionStorage}, history.state]";
+    let remains = format!("{history} {}", browser.script(stored).await?);
+    for secret in ["vault", "hero", "demo/x"] {
+        ensure!(!remains.contains(secret), "{secret} is in {remains}");
+    }
+    Ok(())
+}

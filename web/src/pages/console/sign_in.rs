@@ -63,10 +63,10 @@ pub fn SignIn(props: &SignInProps) -> Html {
         Step::Failed(status) => t!("sign_in.failed", status),
         _ => String::new(),
     };
-    let message = if endpoint::login_state().is_final() {
-        t!("sign_in.start_again")
-    } else {
+    let message = if endpoint::can_continue() {
         t!("sign_in.continue")
+    } else {
+        t!("sign_in.start_again")
     };
     let reload = props.reload.reform(|_: MouseEvent| ());
     let has_other_node = *step == Step::Failed(0) && endpoint::console_url().is_some();

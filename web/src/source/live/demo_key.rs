@@ -1,19 +1,19 @@
 //! Finds a key for Write to suggest that holds none of the user's data: `demo/x`, `demo/x2` and so on.
 
-use super::Live;
 use super::http::send;
 use super::requests::{Request, encode};
+use super::{Live, endpoint};
 use crate::base::browser::{real_now, store, stored};
 use crate::model::cluster::Capabilities;
 use crate::model::nodes::newest_leader;
 use raftwerk_sim::Op;
 use raftwerk_wire::client::ListPage;
 use raftwerk_wire::view::ClusterView;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// The browser's last writes to a suggested key, as lines of `key=value`. Write may replace its own value.
-const STORED_WRITES: &str = "raftwerk-demo-write";
+pub(super) const STORED_WRITES: &str = "raftwerk-demo-write";
 /// A write can fail, so the key may still have the value of an earlier one.
 const MAX_STORED_WRITES: usize = 32;
 const RETRY_DELAY_MS: f64 = 1_000.0;
@@ -23,6 +23,8 @@ const MAX_KEYS: u32 = 20;
 thread_local! {
     /// Numbers the key until the cluster has confirmed a free one.
     static RANDOM_NUMBER: u32 = 10_000 + (js_sys::Math::random() * 90_000.0) as u32;
+    /// Takes the place of [`STORED_WRITES`] for a signed-in user, whose data must not outlast the login.
+    static PRIVATE_WRITES: RefCell<String> = RefCell::default();
 }
 
 #[derive(Default)]
@@ -96,8 +98,20 @@ pub fn remember_write(op: &Op) {
             .trim_end_matches(|c: char| c.is_ascii_digit())
             .ends_with(Capabilities::LIVE.demo_key)
     {
-        let earlier = stored(STORED_WRITES).unwrap_or_default();
-        store(STORED_WRITES, Some(&with_write(&earlier, key, value)));
+        let writes = with_write(&own_writes(), key, value);
+        if endpoint::is_anonymous() {
+            store(STORED_WRITES, Some(&writes));
+        } else {
+            PRIVATE_WRITES.set(writes);
+        }
+    }
+}
+
+fn own_writes() -> String {
+    if endpoint::is_anonymous() {
+        stored(STORED_WRITES).unwrap_or_default()
+    } else {
+        PRIVATE_WRITES.with_borrow(String::clone)
     }
 }
 
@@ -143,7 +157,7 @@ async fn is_taken(key: &str) -> Option<bool> {
         .ok()
         .filter(|reply| reply.status == 200)?;
     let page: ListPage = serde_json::from_str(&reply.body).ok()?;
-    let own = stored(STORED_WRITES).unwrap_or_default();
+    let own = own_writes();
     let mut items = page.items.iter();
     Some(items.any(|item| {
         item.key == key

@@ -13,6 +13,7 @@ mod selection;
 
 pub use login::LoginState;
 
+use super::demo_key::STORED_WRITES;
 use super::requests::{Request, encode};
 use super::{browser_now, http};
 use crate::base::browser::{document, find, real_now, store, stored};
@@ -246,6 +247,18 @@ pub fn login_state() -> LoginState {
     SELECTION.with_borrow(|selection| selection.login.state)
 }
 
+/// Whether the cluster is known to need no login. Only then may the browser store the names of keys.
+#[must_use]
+pub fn is_anonymous() -> bool {
+    SELECTION.with_borrow(|selection| selection.login.is_anonymous())
+}
+
+/// Whether the same user can sign in again and continue.
+#[must_use]
+pub fn can_continue() -> bool {
+    SELECTION.with_borrow(|selection| selection.login.can_continue())
+}
+
 /// Reports that a node has rejected the credentials of a request that was sent in `epoch`.
 pub fn on_rejected(epoch: u64) {
     SELECTION.with_borrow_mut(|selection| {
@@ -266,6 +279,8 @@ pub async fn sign_out() {
     SELECTION.with_borrow_mut(Selection::on_sign_out);
     store(SIGN_OUT_KEY, Some(&js_sys::Date::now().to_string()));
     store(PENDING_SIGN_OUT_KEY, Some("true"));
+    // Up to 0.11.0, this also held the writes of signed-in users.
+    store(STORED_WRITES, None);
     replace_page(t!("connection.signing_out"));
     match probe(HOME).await {
         Probe::Failed => replace_page(t!("connection.sign_out_pending")),

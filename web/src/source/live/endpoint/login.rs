@@ -38,6 +38,16 @@ impl Login {
         user.is_none() || self.owner.as_ref().is_none_or(|owner| owner == user)
     }
 
+    /// Whether the cluster is known to need no login.
+    pub fn is_anonymous(&self) -> bool {
+        self.state == LoginState::Valid && self.owner == Some(None)
+    }
+
+    /// Whether the page has a user, who can continue after signing in again.
+    pub fn can_continue(&self) -> bool {
+        !self.state.is_final() && matches!(self.owner, Some(Some(_)))
+    }
+
     /// The cluster has accepted the page's credentials as those of `user`.
     pub fn on_accepted(&mut self, user: Option<String>) {
         self.enter(if self.admits(&user) {
@@ -59,6 +69,24 @@ impl Login {
 mod tests {
     use super::LoginState::*;
     use super::*;
+
+    #[test]
+    fn a_page_without_a_user_has_nothing_to_continue() {
+        for (user, can_continue) in [
+            (None, false),
+            (Some(None), false),
+            (Some(Some("ada")), true),
+        ] {
+            let mut login = Login::default();
+            if let Some(user) = user {
+                login.on_accepted(user.map(String::from));
+            }
+            assert_eq!(login.is_anonymous(), user == Some(None));
+            login.enter(Ended);
+            assert!(!login.is_anonymous());
+            assert_eq!(login.can_continue(), can_continue);
+        }
+    }
 
     #[test]
     fn only_the_same_user_continues_and_never_after_a_sign_out() {
