@@ -11,12 +11,13 @@ use std::{env, fs};
 
 /// The inputs of the web UI build, relative to the repository root. Crates are listed whole, because
 /// their text and mutants are compiled in too.
-const SOURCES: [&str; 9] = [
+const SOURCES: [&str; 10] = [
     "Cargo.lock",
     "Cargo.toml",
     "core",
     "docs/learn",
     "docs/reference",
+    "docs/start",
     "engine",
     "static",
     "web",

@@ -47,7 +47,7 @@ pub fn render(markdown: &str, bundled: &[&str], head: &str) -> String {
 <title>{title}</title>
 {head}
 <script>try {{ document.documentElement.dataset.theme = localStorage["raftwerk-theme"] ?? "" }} catch {{}}</script>
-<main><nav><a href="./?story#write-your-own">&larr; Raftwerk</a></nav>
+<main><nav><a href="./?story#back">&larr; Raftwerk</a></nav>
 {body}</main>
 </html>
 "#

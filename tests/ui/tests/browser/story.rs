@@ -1,6 +1,6 @@
 //! The landing page: the story, the top bar, and which page a visitor sees first.
 
-use crate::playground::helpers::{choose_language, reload};
+use crate::playground::helpers::{choose_language, reload, resize};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{
     Browser, FileServer, Raftwerk, ServerFault, Viewport, artifact, cluster, dist, free_port,
@@ -242,6 +242,64 @@ async fn story_keeps_its_place() -> Result<()> {
 }
 
 #[tokio::test]
+async fn reload_and_back_show_the_same_part_of_every_chapter() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::PHONE, "").await?;
+    // These figures come back higher than their placeholders. Safari has no scroll anchoring.
+    let like_safari =
+        "addEventListener('DOMContentLoaded', () => document.body.style.overflowAnchor = 'none')";
+    let script = json!({ "source": like_safari });
+    browser
+        .devtools("Page.addScriptToEvaluateOnNewDocument", script)
+        .await?;
+    play(&browser, &chapter("one-write")).await?;
+    browser.click("#delete-line").await?;
+    browser.find("#break .lesson").await?;
+    let figures = CHAPTERS.map(|id| format!("[data-chapter={id}]"));
+    let others = ["#break .figure", "#real h2[lang=en]", "#onward .doors"];
+    for part in figures.iter().map(String::as_str).chain(others) {
+        let top = format!("document.querySelector('{part}')?.getBoundingClientRect().top");
+        let scroll = format!(
+            "scrollBy(0, {top} - 60); \
+             return new Promise(done => requestAnimationFrame(() => done({top})))"
+        );
+        let before = browser.script(&scroll).await?;
+        let is_back = format!(
+            "return !!document.querySelector('#break .lesson') && Math.abs({top} - {before}) < 2"
+        );
+        reload(&browser).await?;
+        browser.wait_for(&is_back).await?;
+        browser
+            .script("document.getElementById('lessons-open').click()")
+            .await?;
+        browser.find("#lessons").await?;
+        browser.script("history.back()").await?;
+        browser.wait_for(&is_back).await?;
+    }
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn first_screen_links_to_the_store() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESKTOP, "").await?;
+    let link = "#story header .without-cluster[lang=en] a";
+    for (width, height) in [(1440, 900), (844, 390), (390, 664)] {
+        resize(&browser, width, height).await?;
+        let is_in_view = format!(
+            "const {{height, bottom}} = document.querySelector('{link}').getBoundingClientRect(); \
+             return height > 0 && bottom <= innerHeight"
+        );
+        assert_script(&browser, &is_in_view).await?;
+    }
+    browser.click(link).await?;
+    browser.wait_for_text(".manual pre", "--bootstrap").await?;
+    browser.find(".manual a[href='install.html']").await?;
+    browser.click(".manual nav a").await?;
+    wait_for_story(&browser).await?;
+    assert_script(&browser, "return scrollY === 0").await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
 async fn back_returns_to_the_place_in_the_story() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESKTOP, "").await?;
     let figure = chapter("one-write");
@@ -305,6 +363,12 @@ async fn play_opens_the_story_and_a_node_opens_live() -> Result<()> {
     browser
         .wait_for("return location.search === '?story'")
         .await?;
+    let is_labeled = "return cover.innerText.includes('Simulation, not your cluster')";
+    assert_script(&browser, is_labeled).await?;
+    browser
+        .click("#story header .with-cluster[lang=en] a")
+        .await?;
+    browser.find(".data-page").await?;
     browser.goto(&node).await?;
     browser.find(".is-live").await.map(drop)
 }
@@ -444,7 +508,7 @@ async fn story_introduces_its_terms_and_its_cover_offers_be_a_node() -> Result<(
 
 #[tokio::test]
 async fn every_figure_fits_a_short_screen() -> Result<()> {
-    let screens = [(390, 664, true), (1366, 650, false)];
+    let screens = [(390, 664, true), (844, 390, true), (1366, 650, false)];
     let cases = ["en", "de"].map(|language| screens.map(|screen| (language, screen)));
     for (language, (width, height, mobile)) in cases.concat() {
         let (browser, _server) = opened(

@@ -194,3 +194,38 @@ async fn presented_question_is_answered_and_translated() -> Result<()> {
     browser.find("#decision-facts").await?;
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn sideways_phone_shows_every_fact_beside_the_answers() -> Result<()> {
+    let sideways = Viewport {
+        width: 844,
+        height: 390,
+        mobile: true,
+    };
+    let (browser, server) = open_stage(sideways, STALE_CANDIDATE).await?;
+    let hidden = "return [...document.querySelectorAll('#decision-facts th, #decision-heading p, [data-answer], .log-name')] \
+        .filter(one => { \
+            const box = one.getBoundingClientRect(), pane = one.closest('.pane, .card').getBoundingClientRect(); \
+            return box.bottom > Math.min(pane.bottom, innerHeight) || box.right > pane.right }) \
+        .map(one => one.textContent).join()";
+    for language in ["en", "de"] {
+        choose_language(&browser, language).await?;
+        for round in ["voting", "entries", "leading", "restart", "reads"] {
+            let link = format!("{}?be={round}-1-0", server.url());
+            browser.goto(&link).await?;
+            browser.find(".undecided").await?;
+            while browser
+                .script("return !!document.querySelector('.undecided')")
+                .await?
+                == true
+            {
+                let hidden = script_text(&browser, hidden).await?;
+                ensure!(hidden.is_empty(), "{round} in {language} hides {hidden}");
+                browser.press("a").await?;
+                browser.click("#decision-next").await?;
+                browser.find(".undecided, #decision-summary").await?;
+            }
+        }
+    }
+    Ok(())
+}
