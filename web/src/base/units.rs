@@ -33,7 +33,8 @@ pub fn format_duration(micros: u64) -> String {
         0..10_000 => format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100),
         10_000..1_000_000 => format!("{} ms", micros / 1_000),
         1_000_000..100_000_000 => {
-            format!("{}.{} s", micros / 1_000_000, micros % 1_000_000 / 100_000)
+            let tenths = (micros + 50_000) / 100_000;
+            format!("{}.{} s", tenths / 10, tenths % 10)
         }
         _ => format!("{} s", micros / 1_000_000),
     }
@@ -76,7 +77,8 @@ mod tests {
     fn time_formats() {
         assert_eq!(format_duration(1_250), "1.2 ms");
         assert_eq!(format_duration(128_400), "128 ms");
-        assert_eq!(format_duration(1_284_000), "1.2 s");
+        assert_eq!(format_duration(1_096_000), "1.1 s");
+        assert_eq!(format_duration(1_249_000), "1.2 s");
         assert_eq!(format_time(1_284_900), "1.284 s");
         assert_eq!(ago(900_000, 700_000), "0.2 s ago");
         assert_eq!(format_coarse(300_000_000), "5 min");

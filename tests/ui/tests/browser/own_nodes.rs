@@ -87,6 +87,11 @@ async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> R
     replay_cell(&browser, "Basel").await?;
     expect_replay(&browser, "The write committed").await?;
 
+    // The first requests for the failover's replay fail, as on a busy host.
+    let fail = "const real = fetch; let failures = 3; \
+        window.fetch = (url, init) => url.includes('v1/past?max_age') && failures-- > 0 \
+            ? Promise.resolve(new Response('', {status: 503})) : real(url, init)";
+    browser.script(fail).await?;
     nodes[0].process().kill()?;
     browser.wait_for_text(".feed", "This page now uses").await?;
     browser

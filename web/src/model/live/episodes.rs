@@ -150,13 +150,11 @@ impl Builder {
     /// Starts an episode, or continues the last one if it is alike.
     fn episode(&mut self, at: u64, change: Change) -> &mut Episode {
         let continues = self.episodes.last().is_some_and(|last| {
-            let is_alike = last.change == change
-                || (last.change, change) == (Change::Restored, Change::Healed);
+            // The nodes report a heal one by one, and may have a leader again before the last report.
+            let completes_heal = (last.change, change) == (Change::Restored, Change::Healed);
             // Each node that comes back has its own downtime.
-            is_alike
-                && at - last.at < MERGE_WINDOW
-                && change != Change::Back
-                && last.term().is_none()
+            let is_alike = last.change == change && change != Change::Back && last.term().is_none();
+            (completes_heal || is_alike) && at - last.at < MERGE_WINDOW
         });
         if !continues {
             self.episodes.push(Episode::new(at, change));
@@ -288,4 +286,28 @@ impl Builder {
             self.episode(at, Change::Elected).outcome = leads;
         }
     }
+}
+
+#[test]
+fn a_heal_is_one_episode_even_if_the_majority_returns_halfway() {
+    let member = |id| super::Member {
+        id,
+        condition: Condition::Up,
+        is_undated: false,
+        term: 1,
+        leader: Some(1),
+    };
+    let state = |links: &[(u64, u64)]| State {
+        members: [1, 2, 3].map(member).into(),
+        voter_sets: vec![vec![1, 2, 3]],
+        cuts: links.iter().flat_map(|&(a, b)| [(a, b), (b, a)]).collect(),
+    };
+    let journal = Journal(vec![
+        (0, state(&[])),
+        (1_000_000, state(&[(1, 2), (1, 3), (2, 3)])),
+        (9_000_000, state(&[(1, 3), (2, 3)])),
+        (9_100_000, state(&[])),
+    ]);
+    let changes = journal.episodes(u64::MAX).into_iter().map(|one| one.change);
+    assert_eq!(Vec::from_iter(changes), [Change::Cut, Change::Healed]);
 }

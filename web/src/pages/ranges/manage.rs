@@ -180,13 +180,16 @@ impl RangesProps {
     /// time before the view was opened.
     fn decisions(&self) -> Html {
         let map = &self.scene.view.map;
-        let newest_first = (0..=map.generation).rev().zip(map.localized_decisions());
+        let mut newest_first =
+            Vec::from_iter((0..=map.generation).rev().zip(map.localized_decisions()));
+        // A flag that every node has, such as `--keep-size`, gives the same sentence for each.
+        newest_first.dedup_by(|(_, a), (_, b)| a == b);
         let row = |(number, reason): (u64, String)| {
             html! { <li key={number} value={number.to_string()}>{ reason }</li> }
         };
         html! { <>
             <h2>{ if map.is_unused() { t!("ranges.no-decisions") } else { t!("ranges.latest-decisions") } }</h2>
-            <ol id="decisions">{ for newest_first.map(row) }</ol>
+            <ol id="decisions">{ for newest_first.into_iter().map(row) }</ol>
         </> }
     }
 }

@@ -90,7 +90,11 @@ impl Health {
             (_, Health::Healthy) if !is_complete => Health::Connecting,
             (_, health) => health,
         };
-        (health, worst)
+        // Beside a worse health, a warning would pass for its cause.
+        let is_outranked = |problem: &HealthProblem| {
+            problem.severity == Severity::Warning && health != Health::Warning
+        };
+        (health, worst.filter(|problem| !is_outranked(problem)))
     }
 
     fn of_worst(problem: Option<&HealthProblem>) -> Health {
@@ -179,6 +183,13 @@ mod tests {
             let mut cached = CachedStats::default();
             cached.stats = Some(ClusterMetrics::default());
             assert_eq!(Health::of_state(&state, 0, &cached).0, expected);
+            // A warning is not named as the reason.
+            let warning = r#"{"severity":"warning","kind":"slow_disk","message":"","remedy":""}"#;
+            cached.stats = Some(ClusterMetrics {
+                problems: vec![serde_json::from_str(warning).unwrap()],
+                ..ClusterMetrics::default()
+            });
+            assert_eq!(Health::of_state(&state, 0, &cached), (expected, None));
         }
     }
 

@@ -13,6 +13,9 @@ use yew::platform::time::sleep;
 /// A leader that still reported this long after the election did not cause it by stopping (microseconds).
 const MAX_REPORT_DELAY: u64 = 2_000_000;
 
+/// A busy cluster may fail to return its recording, or return one that lacks the first commit.
+const LOAD_ATTEMPTS: u32 = 4;
+
 /// The feed keeps the times of this many failovers.
 const MAX_TIMES: usize = 40;
 
@@ -35,12 +38,17 @@ impl Live {
             let live = self.clone();
             let term = leader.term;
             wasm_bindgen_futures::spawn_local(async move {
-                sleep(SETTLE_TIME).await;
-                let replay = live.replay_election(position).await.ok();
-                if live.0.failover_term.get() == term {
-                    live.0
-                        .failover_replay
-                        .replace(replay.filter(|replay| replay.is_failover()));
+                for attempt in 0..LOAD_ATTEMPTS {
+                    sleep(SETTLE_TIME * 2_u32.pow(attempt)).await;
+                    let replay = live.replay_election(position).await.ok();
+                    let replay = replay.filter(|replay| replay.is_failover());
+                    if live.0.failover_term.get() != term {
+                        return;
+                    }
+                    live.0.failover_replay.replace(replay.clone());
+                    if replay.is_some() {
+                        return;
+                    }
                 }
             });
         }
