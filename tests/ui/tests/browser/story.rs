@@ -363,7 +363,7 @@ async fn play_opens_the_story_and_a_node_opens_live() -> Result<()> {
     browser
         .wait_for("return location.search === '?story'")
         .await?;
-    let is_labeled = "return cover.innerText.includes('Simulation, not your cluster')";
+    let is_labeled = "return /Simulation\\s+not your cluster/.test(cover.innerText)";
     assert_script(&browser, is_labeled).await?;
     browser
         .click("#story header .with-cluster[lang=en] a")
