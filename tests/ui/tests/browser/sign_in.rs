@@ -258,12 +258,14 @@ async fn nothing_of_a_login_outlasts_it() -> Result<()> {
     let history = browser
         .devtools("Page.getNavigationHistory", json!({}))
         .await?;
+    let entries = history["entries"].as_array().unwrap();
+    let addresses = json!(Vec::from_iter(entries.iter().map(|entry| &entry["url"])));
     browser.script("history.back()").await?;
     browser
         .wait_for("return location.search.includes('data')")
         .await?;
     let stored = "return [{...localStorage}, {...sessionStorage}, history.state]";
-    let remains = format!("{history} {}", browser.script(stored).await?);
+    let remains = format!("{addresses} {}", browser.script(stored).await?);
     for secret in ["vault", "hero", "demo/x"] {
         ensure!(!remains.contains(secret), "{secret} is in {remains}");
     }

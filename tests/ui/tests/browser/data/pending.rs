@@ -79,7 +79,6 @@ async fn each_change_owns_its_panel_and_reaches_its_key() -> Result<()> {
 
     browser.click(".data .new").await?;
     fill(&browser, "data-name", "lake").await?;
-    fill(&browser, "data-ttl", "600").await?;
     save(&browser, "Biel").await?;
     finish_elsewhere("New key", "lake: Written").await?;
 
