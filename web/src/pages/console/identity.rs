@@ -35,6 +35,7 @@ impl Summary {
     #[must_use]
     pub fn of(state: &State, since: u64, cached: &CachedStats) -> Summary {
         let (health, problem) = Health::of_state(state, since, cached);
+        let problem = problem.filter(|problem| health.may_name(problem));
         Summary {
             cluster: cached.info.cluster.clone(),
             user: cached.info.user.clone(),

@@ -90,11 +90,13 @@ impl Health {
             (_, Health::Healthy) if !is_complete => Health::Connecting,
             (_, health) => health,
         };
-        // Beside a worse health, a warning would pass for its cause.
-        let is_outranked = |problem: &HealthProblem| {
-            problem.severity == Severity::Warning && health != Health::Warning
-        };
-        (health, worst.filter(|problem| !is_outranked(problem)))
+        (health, worst)
+    }
+
+    /// Whether the header may name `problem`. Beside a worse health, a warning would pass for its cause.
+    #[must_use]
+    pub fn may_name(self, problem: &HealthProblem) -> bool {
+        problem.severity != Severity::Warning || self == Health::Warning
     }
 
     fn of_worst(problem: Option<&HealthProblem>) -> Health {
@@ -183,13 +185,9 @@ mod tests {
             let mut cached = CachedStats::default();
             cached.stats = Some(ClusterMetrics::default());
             assert_eq!(Health::of_state(&state, 0, &cached).0, expected);
-            // A warning is not named as the reason.
             let warning = r#"{"severity":"warning","kind":"slow_disk","message":"","remedy":""}"#;
-            cached.stats = Some(ClusterMetrics {
-                problems: vec![serde_json::from_str(warning).unwrap()],
-                ..ClusterMetrics::default()
-            });
-            assert_eq!(Health::of_state(&state, 0, &cached), (expected, None));
+            let warning = serde_json::from_str(warning).unwrap();
+            assert!(!expected.may_name(&warning) && Health::Warning.may_name(&warning));
         }
     }
 
