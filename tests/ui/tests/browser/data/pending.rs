@@ -5,10 +5,11 @@ use super::{fill, open_row, open_single_node, wait_for_keys, wait_for_texts};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, cli};
 
-/// Holds each write until the test releases it. `send` forwards it to the node.
+/// Holds each write until the test releases it. `send` forwards it to the node, without its timeout.
 const PROXY: &str = "const real = fetch; window.held = []; window.fetch = (url, init) => \
     init.method === 'PUT' || url.includes('v1/txn') && window.holdsTransactions \
-        ? new Promise(respond => held.push({respond, send: () => real(url, init)})) : real(url, init); \
+        ? new Promise(respond => held.push({respond, send: () => real(url, {...init, signal: null})})) \
+        : real(url, init); \
     window.holdsTransactions = true";
 const DELIVER: &str = "respond(send())";
 /// The node applies the write, but a gateway reports an error.
