@@ -186,7 +186,7 @@ mod tests {
             cached.stats = Some(ClusterMetrics::default());
             assert_eq!(Health::of_state(&state, 0, &cached).0, expected);
             let warning = r#"{"severity":"warning","kind":"slow_disk","message":"","remedy":""}"#;
-            let warning = serde_json::from_str(warning).unwrap();
+            let warning: HealthProblem = serde_json::from_str(warning).unwrap();
             assert!(!expected.may_name(&warning) && Health::Warning.may_name(&warning));
         }
     }
