@@ -117,6 +117,8 @@ struct Site {
     deliberate: BTreeSet<ClusterId>,
     /// Nodes of the first cluster may stop, after a recovery, a tried backup or a wipe under `--id`.
     has_superseded: bool,
+    /// The IDs that were already removed when their originals yielded to a copy.
+    removed_ids: BTreeSet<NodeId>,
     /// The first disk of each node of the first cluster.
     first_disks: BTreeMap<NodeId, u64>,
     next_port: usize,
@@ -170,6 +172,7 @@ impl Site {
             first_disks: BTreeMap::new(),
             next_port: FIRST_SPARE_PORT,
             has_moved: false,
+            removed_ids: BTreeSet::new(),
             history: Vec::new(),
             counters: Counters::default(),
             rng,

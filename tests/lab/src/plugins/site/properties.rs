@@ -18,6 +18,7 @@ use crate::runner::CheckError;
 use raftwerk_core::{Entry, EntryBody, Fence, Span};
 use raftwerk_kv::Command;
 use raftwerk_node::node::MAIN;
+use raftwerk_wire::ids::NodeId;
 
 /// Nobody can detect a second cluster while it is paused or the first is down. This is how long
 /// it may serve afterward.
@@ -32,7 +33,7 @@ impl Site {
     /// Checks a host after each of its steps, and sometimes sends it a write.
     pub(super) fn check_host(&mut self, index: usize) -> Result<(), CheckError> {
         let host = &mut self.hosts[index];
-        let Some((_, cluster)) = host.directory().identity else {
+        let Some((id, cluster)) = host.directory().identity else {
             return Ok(());
         };
         if *host.cluster.get_or_insert(cluster) != cluster {
@@ -51,15 +52,10 @@ impl Site {
         } else if self.mode == Mode::Expect {
             return Err(format!("OneCluster: host {index} belongs to a second cluster").into());
         }
-        let host = &mut self.hosts[index];
-        let dir = host.directory();
-        if is_first_cluster
-            && !self.has_superseded
-            && (dir.locations.is_copy || !dir.reporters.is_empty())
-        {
-            return Err(format!("GetsBackIn: the original on host {index} has yielded").into());
+        if is_first_cluster && !self.has_superseded {
+            self.check_original(index, id)?;
         }
-        let Some(server) = host.server_mut() else {
+        let Some(server) = self.hosts[index].server_mut() else {
             return Ok(());
         };
         if is_first_cluster && !server.acknowledged.is_empty() {
@@ -91,6 +87,19 @@ impl Site {
                 Command::put(key.to_be_bytes(), ""),
                 Caller::Client { key },
             );
+        }
+        Ok(())
+    }
+
+    /// A copy may take over a removed ID from its absent original, which needs a new one anyway.
+    fn check_original(&mut self, index: usize, id: NodeId) -> Result<(), CheckError> {
+        let dir = self.hosts[index].directory();
+        let members = || self.leader()?.members.as_ref();
+        if dir.locations.is_copy && members().is_some_and(|members| !members.contains(&id)) {
+            self.removed_ids.insert(id);
+        }
+        if (dir.locations.is_copy && !self.removed_ids.contains(&id)) || !dir.reporters.is_empty() {
+            return Err(format!("GetsBackIn: the original on host {index} has yielded").into());
         }
         Ok(())
     }
@@ -186,6 +195,7 @@ impl Site {
 
     /// A member that moves releases its address, and any other store that moves is deliberate.
     pub(super) fn note_address(&mut self, index: usize) {
+        self.release_if_unguarded(index);
         let host = &self.hosts[index];
         let Some(left) = host
             .last_url
@@ -196,27 +206,36 @@ impl Site {
         };
         if host.cluster == self.cluster {
             self.released.insert(left);
-            self.release_unguarded(index);
+            self.note_absent_hosts(index);
         } else {
             self.deliberate.extend(host.cluster);
         }
     }
 
-    /// A node that has moved claims no address until it has met the member there again. So nobody
-    /// guards an absent host's address once all others with the cluster's data have moved, as the
-    /// manual says. A member that is only stopped guards it when it returns.
-    fn release_unguarded(&mut self, moved: usize) {
-        let has_data = |host: usize| self.hosts[host].cluster == self.cluster;
+    /// A node that has moved claims no address until it has met the member there again.
+    fn note_absent_hosts(&mut self, moved: usize) {
         for host in (0..self.size).filter(|host| *host != moved) {
-            if self.hosts[host].server().is_some() && has_data(host) {
-                continue;
-            }
-            self.unseen_since_move.insert((moved, host));
-            let mut guards = (0..self.size).filter(|other| *other != host && has_data(*other));
-            if guards.all(|guard| self.unseen_since_move.contains(&(guard, host))) {
-                self.released.insert(self.hosts[host].url.clone());
+            if self.server(host).is_none() || !self.has_member_data(host) {
+                self.unseen_since_move.insert((moved, host));
+                self.release_if_unguarded(host);
             }
         }
+    }
+
+    /// Nobody guards an absent host's address once all others with a member's data have moved, as
+    /// the manual says. A member that is only stopped guards it when it returns.
+    fn release_if_unguarded(&mut self, host: usize) {
+        let has_moved = |guard: usize| self.unseen_since_move.contains(&(guard, host));
+        let others = || (0..self.size).filter(|other| *other != host);
+        let mut guards = others().filter(|other| self.has_member_data(*other));
+        if others().any(has_moved) && guards.all(has_moved) {
+            self.counters.add("site.addresses_unguarded", 1);
+            self.released.insert(self.hosts[host].url.clone());
+        }
+    }
+
+    fn has_member_data(&self, host: usize) -> bool {
+        self.hosts[host].cluster == self.cluster && !self.hosts[host].directory().is_removed
     }
 
     /// An address is guarded again once a quorum of the others has seen a member there.

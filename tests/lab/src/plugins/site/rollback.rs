@@ -157,6 +157,9 @@ impl Site {
             let last = site.leader().map(|leader| leader.view().last());
             site.has_quorum(|other| site.server(other).map(|other| other.view().last()) == last)
         })?;
+        let knows = |url: &String| image.addresses.values().any(|known| known == url);
+        let mut others = (0..self.size).filter(|other| *other != host);
+        let have_all_moved = !was_alone && others.all(|other| !knows(&self.hosts[other].url));
         self.hosts[host].stored = image;
         self.start(host);
         let commit = self.leader().map(|leader| leader.view().commit());
@@ -168,7 +171,10 @@ impl Site {
         if !self.run_until(CATCH_UP_TIME, has_caught_up)? {
             self.replace_if_advised(host, was_alone)?;
         }
-        self.settle()
+        self.has_moved = have_all_moved;
+        self.settle()?;
+        self.has_moved = false;
+        Ok(())
     }
 
     /// A leader does not repair a voter that has lost entries without noticing it. Nor can it reach a
