@@ -153,7 +153,7 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
         });
     }
     if let Some(link) = peers.links.find(node) {
-        link.set_flag_mismatch(peers.flags.difference(headers));
+        peers.flags.compare(headers, &link);
     }
     let hello = handshake_for(peers, peer_hello.node).encode();
     if socket.send(Ws::Binary(hello.into())).await.is_err() {

@@ -8,9 +8,11 @@
 //! A mismatch is not rejected, so that flags can be changed node by node. It is reported in the
 //! log, in `/v1/cluster` and by `raftwerk status` until the flags match again.
 
+use crate::link::Link;
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Config, Span};
 use raftwerk_wire::ids::NodeId;
+use std::sync::atomic::Ordering::SeqCst;
 
 /// The headers with these flags. 0.11.0 sends and compares only the first.
 const HEADERS: [&str; 2] = ["raftwerk-all-flags", "raftwerk-audit-flags"];
@@ -58,21 +60,22 @@ impl ClusterFlags {
         }
     }
 
-    /// Describes how the flags in a peer's headers differ from this node's.
-    pub fn difference(&self, headers: &HeaderMap) -> Option<String> {
-        HEADERS
-            .into_iter()
-            .zip(&self.flags)
-            .find_map(|(name, ours)| {
-                let theirs = headers.get(name)?.to_str().ok()?;
-                (theirs != ours).then(|| {
-            format!(
-                "it was started with other flags than node {}, but they must be the same at all \
-                 nodes: {theirs}, not {ours}",
-                self.me
-            )
-        })
+    /// Records on a peer's link how the flags in its headers differ from this node's.
+    pub fn compare(&self, headers: &HeaderMap, link: &Link) {
+        let differences: [_; HEADERS.len()] = std::array::from_fn(|index| {
+            let theirs = headers.get(HEADERS[index])?.to_str().ok()?;
+            let ours = &self.flags[index];
+            (theirs != ours).then(|| {
+                format!(
+                    "it was started with other flags than node {}, but they must be the same at \
+                     all nodes: {theirs}, not {ours}",
+                    self.me
+                )
             })
+        });
+        let [raft, audit] = differences;
+        link.has_other_raft_flags.store(raft.is_some(), SeqCst);
+        link.set_flag_mismatch(raft.or(audit));
     }
 }
 
@@ -95,13 +98,8 @@ mod tests {
     async fn lease_reads_require_same_election_timeout() {
         let link = harness().peers.links.find(NodeId(2)).unwrap();
         let compare = |flags: Flags, theirs: &HeaderMap| {
-            link.set_flag_mismatch(
-                ClusterFlags {
-                    me: NodeId(1),
-                    flags,
-                }
-                .difference(theirs),
-            );
+            let me = NodeId(1);
+            ClusterFlags { me, flags }.compare(theirs, &link);
             link.flag_mismatch()
         };
         let headers_with = |name, flags: &Flags| {

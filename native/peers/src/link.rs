@@ -71,6 +71,8 @@ pub(crate) struct Link {
     expected_by: Mutex<Option<Instant>>,
     /// How its flags differ from this node's, if they do.
     flag_mismatch: Mutex<Option<String>>,
+    /// Whether such a difference concerns Raft.
+    pub has_other_raft_flags: AtomicBool,
     span: Span,
 }
 
@@ -90,6 +92,7 @@ impl Link {
             logged_errors: Mutex::default(),
             expected_by: Mutex::new(Some(Instant::now() + STARTUP_GRACE)),
             flag_mismatch: Mutex::default(),
+            has_other_raft_flags: AtomicBool::new(false),
             span,
         }
     }

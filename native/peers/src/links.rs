@@ -255,7 +255,7 @@ impl Links {
     pub(crate) fn report_stopped(&self, link: &Link) {
         // If the peer's flags differ, it may use a leader lease although this node does not. Should
         // the peer still be running, an early election would make its lease reads stale.
-        if link.flag_mismatch().is_none() {
+        if !link.has_other_raft_flags.load(SeqCst) {
             self.groups.report_peer(link.id, PriorityEvent::PeerStopped);
         }
     }
@@ -338,12 +338,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn peer_with_different_flags_is_not_reported_as_stopped() {
+    async fn peer_with_different_raft_flags_is_not_reported_as_stopped() {
         let harness = crate::snapshot_transfer::tests::harness();
         let link = harness.peers.links.find(NodeId(2)).unwrap();
-        let mismatch = "--lease-reads on".to_string();
-        for (flag_mismatch, expected_events) in [(None, 1), (Some(mismatch), 0)] {
-            link.set_flag_mismatch(flag_mismatch);
+        let flags = |flags: [&str; 2]| crate::cluster_flags::ClusterFlags {
+            me: NodeId(1),
+            flags: flags.map(String::from),
+        };
+        for (theirs, expected_events) in [(["a", "b"], 1), (["a", "c"], 1), (["c", "b"], 0)] {
+            let mut headers = axum::http::HeaderMap::new();
+            flags(theirs).add_to(&mut headers);
+            flags(["a", "b"]).compare(&headers, &link);
             harness.peers.links.report_stopped(&link);
             assert_eq!(harness.inbox.take().events.len(), expected_events);
         }
