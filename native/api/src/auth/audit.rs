@@ -34,7 +34,7 @@ use tracing::info;
 /// The `tracing` target of audit lines, which no log level filters.
 ///
 /// Besides its message, an event has `fields`, the text of a JSON object. If it has `reserved = true`,
-/// it is an administrator's change, for which the log keeps room.
+/// it is an administrator's change or a first login, for which the log keeps room.
 pub const TARGET: &str = "raftwerk_audit";
 
 /// The audit lines that could not be written. Process-wide, like the log.

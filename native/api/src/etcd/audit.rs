@@ -186,7 +186,13 @@ pub async fn run(
                 .try_flatten()
                 .boxed()
         }
-        Err(status) => stream::iter([Err(status)]).boxed(),
+        Err(status) => {
+            // It never ran, whatever its code.
+            if let Some(entry) = entry.take() {
+                entry.set_outcome(Outcome::Rejected(format!("{:?}", status.code)));
+            }
+            stream::iter([Err(status)]).boxed()
+        }
     };
     let logged = responses.map(move |mut response| {
         if let Some(entry) = entry.take() {

@@ -119,7 +119,8 @@ fn line(user: Option<&str>, address: IpAddr, result: &'static str, note: &str) -
             describe(user)
         ),
         fields: fields.json(),
-        is_reserved: false,
+        // It is logged only once.
+        is_reserved: result == "ok",
     }
 }
 
