@@ -325,7 +325,7 @@ impl Locations {
         {
             let visited_at = last.arrived_at;
             if let Some(seen) = self.peers.get_mut(&theirs.node) {
-                seen.arrived_at = seen.arrived_at.max(visited_at);
+                seen.arrived_at = seen.arrived_at.max(visited_at.saturating_add(1));
             }
         }
         if self.predecessor.is_none() {

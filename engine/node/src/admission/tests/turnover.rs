@@ -86,6 +86,23 @@ fn members_move_outlasts_later_removals_for_seven_days() {
 }
 
 #[test]
+fn borrowed_address_is_guarded_after_its_members_return_and_removal() {
+    let mut observer = Locations::default();
+    let member = started(&Locations::default(), 3, 3);
+    let borrower = started(&Locations::default(), 4, 3);
+    observer.on_accepted(&introduction(3, &member), 0, |_| true);
+    for directory in [&borrower, &started(&borrower, 4, 4)] {
+        observer.on_accepted(&introduction(4, directory), 0, |_| true);
+    }
+    observer.on_accepted(&introduction(3, &started(&member, 3, 3)), 1, |_| true);
+    assert!(observer.may_claim(NodeId(3), &url(3)));
+    let admission = Admission::new([(NodeId(3), "1".to_string())].into(), Vec::new(), false);
+    observer.on_peer_dropped(&admission, NodeId(3), url(3), 2, |_| true);
+    let probed = Vec::from_iter(observer.removed(2).map(|member| member.url.clone()));
+    assert_eq!(probed, [url(3)]);
+}
+
+#[test]
 fn moves_of_many_members_leave_room_for_removals() {
     let mut observer = Locations::default();
     let admission = Admission::new([(NodeId(99), "1".to_string())].into(), Vec::new(), false);
