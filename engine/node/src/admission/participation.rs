@@ -69,6 +69,7 @@ pub struct Admission {
     pub newer_logs: Vec<NewerLog>,
     /// See [`Replica::is_outdated`](crate::Replica::is_outdated).
     pub(crate) is_outdated: bool,
+    /// When `main` started.
     pub(crate) started_at: Time,
 }
 
@@ -102,7 +103,6 @@ impl Admission {
     /// Call once at startup, after setting the `origin`.
     pub fn start(&mut self, now: Time, start: &StartState) {
         self.awaited_peers = start.required_peers.iter().copied().collect();
-        self.started_at = now;
         // A node that creates a cluster alone stays new until its former peers can have found it.
         let is_alone = start.is_new && start.required_peers.is_empty();
         let lookup_time = if is_alone {

@@ -46,6 +46,9 @@ impl<C: Caller> Node<C> {
         group: GroupId,
         mut replica: Box<Replica<Recipient>>,
     ) {
+        if group == MAIN {
+            self.admission.started_at = now;
+        }
         let view = replica.raft().view();
         let is_new = view.term() == Term(0);
         let leads_main = || self[MAIN].raft().view().role() == Role::Leader;

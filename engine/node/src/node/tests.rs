@@ -8,6 +8,7 @@ mod migration;
 mod range_batch;
 mod rerouting;
 mod slow_disks;
+mod sole_ranges;
 mod stalls;
 
 use super::*;
