@@ -68,7 +68,10 @@ impl LateListeners {
             {
                 let mut problems = problems.lock();
                 match result {
-                    Err(reason) => _ = problems.insert(key, missing_problem(role, listen, &reason)),
+                    Err(reason) => {
+                        let is_partial = !seen.is_empty();
+                        problems.insert(key, missing_problem(role, listen, is_partial, &reason));
+                    }
                     Ok(()) => _ = problems.remove(&key),
                 }
                 let problems = problems.values().cloned().collect();
@@ -134,9 +137,15 @@ impl LateListeners {
     }
 }
 
-fn missing_problem(role: ListenRole, listen: &Listen, reason: &str) -> HealthProblem {
+fn missing_problem(
+    role: ListenRole,
+    listen: &Listen,
+    is_partial: bool,
+    reason: &str,
+) -> HealthProblem {
     let flag = role.flag();
-    let message = format!("it does not serve {flag} {listen} yet: {reason}");
+    let part = if is_partial { "a new address of " } else { "" };
+    let message = format!("it does not serve {part}{flag} {listen} yet: {reason}");
     let remedy =
         format!("It keeps trying. If the address is wrong, correct {flag} and restart it.");
     Severity::Warning.problem(LISTENER_MISSING, &message, &remedy)
