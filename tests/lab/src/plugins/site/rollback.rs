@@ -6,7 +6,8 @@
 //! - The image has the node's current ID or a removed one. Since it was taken, no peer was rolled back,
 //!   and no copy or recovered cluster has run.
 //! - Either the other voters have a leader and a quorum with everything that the node acknowledged.
-//!   Then no write is lost, no other node halts, and the node catches up or gets replaced.
+//!   Then no write is lost, no other node halts, and the node catches up or gets replaced. A removed
+//!   node whose peers have all moved asks for `--join`.
 //! - Or the node was the only voter, and a learner has committed entries that the image lacks. Then it
 //!   acknowledges nothing, and says so.
 
@@ -28,6 +29,9 @@ const DOWNTIMES: [u64; 3] = [100, 2_000, 9_000];
 const CAMPAIGN_TIME: Span = Span::millis(4_000);
 
 const CATCH_UP_TIME: Span = Span::millis(10_000);
+
+/// How long a node may take to report that it finds no member.
+const ADVICE_TIME: Span = Span::millis(30_000);
 
 /// Whether a directory's log makes its node the only voter.
 fn is_alone(dir: &Directory) -> bool {
@@ -139,6 +143,7 @@ impl Site {
         {
             return Ok(());
         }
+        let was_removed = !image.identity.is_some_and(is_member);
         for other in (0..self.size).filter(|other| *other != host) {
             self.hosts[other].images.clear();
         }
@@ -171,10 +176,12 @@ impl Site {
         if !self.run_until(CATCH_UP_TIME, has_caught_up)? {
             self.replace_if_advised(host, was_alone)?;
         }
-        self.has_moved = have_all_moved;
-        self.settle()?;
-        self.has_moved = false;
-        Ok(())
+        if have_all_moved && was_removed && !has_caught_up(self) {
+            let is_advised = |site: &Site| site.hosts[host].advice(site.now).is_some();
+            self.run_until(ADVICE_TIME, |site| has_caught_up(site) || is_advised(site))?;
+            self.follow_advice(host);
+        }
+        self.settle()
     }
 
     /// A leader does not repair a voter that has lost entries without noticing it. Nor can it reach a
