@@ -247,6 +247,7 @@ async fn nothing_of_a_login_outlasts_it() -> Result<()> {
         browser.wait_for_text("#data-title", key).await?;
     }
     browser.click("#tab-cluster").await?;
+    browser.wait_for_text("[data-label='1']", "leader").await?;
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
     browser.wait_for_text(".feed", "You wrote demo/x").await?;
