@@ -77,6 +77,7 @@ impl Raft {
 mod tests {
     use crate::overflow::{leading, settle};
     use crate::{Index, Output, ReadPath, Ticket, Time};
+    use std::assert_matches;
 
     /// Proposals stay on the fast path, and a read leaves that path until it has been served.
     #[test]
@@ -85,7 +86,7 @@ mod tests {
         raft.propose(Time(0), Ticket(1), [7].into()).unwrap();
         assert!(raft.steady_state.is_active);
         let outputs = settle(&mut raft);
-        assert!(matches!(outputs.last(), Some(Output::Settled { .. })));
+        assert_matches!(outputs.last(), Some(Output::Settled { .. }));
         // The log holds the initial membership, the leader's no-op, and the command at index 3.
         raft.applied(Time(0), Index(3));
         assert!(
@@ -95,7 +96,7 @@ mod tests {
 
         raft.read(Time(0), Ticket(2), ReadPath::Leader).unwrap();
         assert!(!raft.steady_state.is_active);
-        assert!(matches!(settle(&mut raft)[..], [Output::ReadAt { .. }]));
+        assert_matches!(settle(&mut raft)[..], [Output::ReadAt { .. }]);
         assert!(raft.steady_state.is_active);
     }
 

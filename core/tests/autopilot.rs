@@ -5,6 +5,7 @@ use crate::kit::*;
 use raftwerk_core::autopilot::{Policy, Reason};
 use raftwerk_core::trace::{Cause, Kind, Step, Timer};
 use raftwerk_core::*;
+use std::assert_matches;
 
 /// S1 leads three voters, S4 and S5 are learners, and the autopilot is on at every node.
 fn cluster_with_voter_target(target: u64) -> Cluster {
@@ -72,7 +73,7 @@ fn steady_learners_are_promoted_one_at_a_time() {
     assert_eq!(voters(&cluster, S1), [1, 2, 3, 4, 5]);
     let decisions = decisions(&cluster, S1);
     assert_eq!(decisions.len(), 2);
-    assert!(matches!(
+    assert_matches!(
         decisions[0],
         Reason::Promote {
             learner: NodeId(S4),
@@ -80,8 +81,8 @@ fn steady_learners_are_promoted_one_at_a_time() {
             wanted: 5,
             ..
         }
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         decisions[1],
         Reason::Promote {
             learner: NodeId(S5),
@@ -89,7 +90,7 @@ fn steady_learners_are_promoted_one_at_a_time() {
             wanted: 5,
             ..
         }
-    ));
+    );
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
         Kind::LearnerCaughtUp {
@@ -116,10 +117,9 @@ fn dead_voter_is_replaced_and_traced() {
     let decisions = decisions(&cluster, S1);
     assert_eq!(decisions.len(), 1, "{decisions:?}");
     let dead_after = Policy::demo(3).dead_after;
-    assert!(matches!(
+    assert_matches!(
         decisions[0],
-        Reason::Replace { dead: NodeId(S3), spare: NodeId(S4), silent, .. } if silent >= dead_after
-    ));
+        Reason::Replace { dead: NodeId(S3), spare: NodeId(S4), silent, .. } if silent >= dead_after);
     // Two voters change, so joint consensus is used. The trace starts with the decision.
     let events = &cluster.node(S1).events;
     let event_index = |pick: &dyn Fn(&Kind) -> bool| {
@@ -179,10 +179,10 @@ fn waits_for_an_operators_change() {
     assert!(cluster.view(S1).change().is_some(), "still waiting for S6");
     assert!(decisions(&cluster, S1).is_empty());
     cluster.run_for(Span::millis(20_000));
-    assert!(matches!(
+    assert_matches!(
         cluster.outcomes(S1)[..],
         [(1, Outcome::Aborted(Abort::NotCaughtUp(NodeId(S6))))]
-    ));
+    );
     assert_eq!(voters(&cluster, S1), [1, 2, 3, 4, 5]);
 }
 

@@ -3,6 +3,7 @@
 use crate::kit::*;
 use raftwerk_core::trace::{FollowerReason, Kind, Role};
 use raftwerk_core::*;
+use std::assert_matches;
 
 /// "x" is committed on the disks of S1 and S2. S3 has it only in memory, and S1 is partitioned
 /// away.
@@ -17,10 +18,10 @@ fn committed_but_unsynced_on_s3(pre_vote: bool) -> Cluster {
     cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
     cluster.complete_write(S2);
     cluster.deliver_if(|message| message.to == NodeId(S1));
-    assert!(matches!(
+    assert_matches!(
         cluster.node(S1).completed[..],
         [(Ticket(7), Outcome::Committed(_))]
-    ));
+    );
     cluster.messages.clear();
     cluster.partition(&[S1], &[S2, S3]);
     cluster.now = MUCH_LATER;
@@ -231,5 +232,5 @@ fn d8_stalled_leader_without_a_successor_steps_down() {
             ..
         }
     )));
-    assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
+    assert_matches!(cluster.leaders()[..], [S2] | [S3]);
 }

@@ -3,6 +3,7 @@
 use crate::kit::*;
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_core::*;
+use std::assert_matches;
 
 fn config(id: u64) -> Config {
     let mut config = crate::kit::config(id);
@@ -83,7 +84,7 @@ fn s4_boot_rejects_a_gap_or_conflict() {
     ];
     for entries in cases {
         let started = boot(disk(snapshot_ending_at(2, 10), entries.clone()));
-        assert!(matches!(started, Err(BootError::Log(_))), "{entries:?}");
+        assert_matches!(started, Err(BootError::Log(_)), "{entries:?}");
     }
     let mut old = disk(snapshot_ending_at(2, 10), vec![]);
     old.hard_state.term = Term(1);

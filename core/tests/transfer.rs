@@ -3,6 +3,7 @@
 use crate::kit::*;
 use raftwerk_core::trace::{ElectionReason, FollowerReason, IgnoreReason, Kind, Role};
 use raftwerk_core::*;
+use std::assert_matches;
 
 /// S1 leads three nodes, which all know that the whole log is committed.
 fn stable_cluster() -> Cluster {
@@ -331,7 +332,7 @@ fn trivial_and_impossible_transfers() {
     // voter has no target.
     let mut cluster = stable_cluster();
     let not_leader = cluster.feed_one(S2, Input::Transfer(Ticket(1), None));
-    assert!(matches!(not_leader, Err(Refusal::NotLeader { .. })));
+    assert_matches!(not_leader, Err(Refusal::NotLeader { .. }));
     cluster
         .transfer(S1, Ticket(2), Some(S1))
         .expect("it leads already");
@@ -364,10 +365,7 @@ fn r22_interrupted_transfer_settles_once() {
     cluster.messages.clear();
     cluster.partition(&[S3], &[S1, S2]);
     cluster.run_for(Span::millis(3_000));
-    assert!(matches!(
-        cluster.leaders()[..],
-        [S1] | [S2] | [S1, S3] | [S2, S3]
-    ));
+    assert_matches!(cluster.leaders()[..], [S1] | [S2] | [S1, S3] | [S2, S3]);
     assert_eq!(cluster.outcomes(S1), [(9, aborted(Abort::LeadershipLost))]);
     // After TimeoutNow: no leader is known within the time limit.
     let mut cluster = stable_cluster();
@@ -412,7 +410,7 @@ fn d8_stalled_leader_transfers_leadership() {
         cluster.complete_writes(S3);
     }
     assert_eq!(cluster.node(S1).completed, [(Ticket(1), Outcome::Unknown)]);
-    assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
+    assert_matches!(cluster.leaders()[..], [S2] | [S3]);
     assert_eq!(
         cluster.applied_commands(S2),
         ["a"],
@@ -445,10 +443,7 @@ fn e13_leader_responds_to_clients_before_transferring() {
     cluster.auto_persist = true;
     cluster.complete_writes(S1);
     cluster.deliver_all();
-    assert!(matches!(
-        cluster.outcomes(S1)[0],
-        (1, Outcome::Committed(_))
-    ));
+    assert_matches!(cluster.outcomes(S1)[0], (1, Outcome::Committed(_)));
     assert_eq!(
         cluster.outcomes(S1)[1],
         (9, Outcome::HandedOver(NodeId(S3)))

@@ -281,6 +281,7 @@ fn format_duration(time: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn steps(line: &str) -> Result<Vec<&'static Step>> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
@@ -351,11 +352,7 @@ mod tests {
         let workspace = Workspace::find().unwrap();
         for step in steps("--fast").unwrap() {
             for need in step.needs(&workspace).unwrap() {
-                assert!(
-                    matches!(need, setup::Need::Component { .. }),
-                    "{}",
-                    step.name
-                );
+                assert_matches!(need, setup::Need::Component { .. }, "{}", step.name);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! One test per autopilot rule. Property tests are in `properties`.
 
 use super::*;
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 mod properties;
@@ -202,10 +203,9 @@ fn dead_voter_is_replaced_by_a_spare() {
         "{took:?}"
     );
     assert_eq!(decision.target, voters_and_learners(&[1, 2, 4], &[3, 5]));
-    assert!(matches!(
+    assert_matches!(
         decision.reason,
-        Reason::Replace { dead: NodeId(3), spare: NodeId(4), silent, .. } if silent >= dead
-    ));
+        Reason::Replace { dead: NodeId(3), spare: NodeId(4), silent, .. } if silent >= dead);
     // When it returns, it is a spare and replaces no voter.
     fixture.apply(&decision);
     fixture.silent.clear();
@@ -252,7 +252,7 @@ fn shrink_demotes_the_least_healthy_voter() {
         voters_and_learners(&[1, 3, 5], &[2, 4]),
         "the lagging voter is demoted next"
     );
-    assert!(matches!(
+    assert_matches!(
         second.reason,
         Reason::Shrink {
             voters: 4,
@@ -260,7 +260,7 @@ fn shrink_demotes_the_least_healthy_voter() {
             dead: None,
             ..
         }
-    ));
+    );
     fixture.apply(&second);
     assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
 
@@ -275,14 +275,14 @@ fn shrink_demotes_the_least_healthy_voter() {
     fixture.run_until_decision(ONE_MINUTE);
     fixture.may_change = true;
     let (_, decision) = fixture.run_until_decision(ONE_MINUTE).expect("too many");
-    assert!(matches!(
+    assert_matches!(
         decision.reason,
         Reason::Shrink {
             voter: NodeId(3),
             dead: Some(_),
             ..
         }
-    ));
+    );
 }
 
 #[test]
@@ -297,13 +297,13 @@ fn long_dead_learner_is_removed() {
         .run_until_decision(ONE_MINUTE)
         .expect("`forget_after` has elapsed");
     assert_eq!(decision.target, voters_and_learners(&[1, 2, 3], &[]));
-    assert!(matches!(
+    assert_matches!(
         decision.reason,
         Reason::Forget {
             learner: NodeId(4),
             ..
         }
-    ));
+    );
 }
 
 #[test]
@@ -324,13 +324,13 @@ fn first_matching_rule_wins() {
         }
     }
     assert_eq!(reasons.len(), 1, "{reasons:?}");
-    assert!(matches!(
+    assert_matches!(
         reasons[0],
         Reason::Shrink {
             voter: NodeId(2),
             ..
         }
-    ));
+    );
 }
 
 #[test]

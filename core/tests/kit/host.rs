@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_core::trace::Kind;
+use std::assert_matches;
 
 impl Node {
     /// Applies or records an output. The cluster handles messages and snapshot transfers.
@@ -52,10 +53,7 @@ impl Node {
             Output::Removed => self.removal_reports += 1,
             // The node has recovered its corrupt log.
             Output::Trusted => {
-                assert!(
-                    matches!(self.disk.condition, Condition::Suspect(_)),
-                    "reported once"
-                );
+                assert_matches!(self.disk.condition, Condition::Suspect(_), "reported once");
                 self.disk.condition = Condition::Clean;
             }
             Output::Install { meta } => self.load(*meta),

@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::kit::*;
+use std::assert_matches;
 
 /// Adding or removing one voter needs no joint consensus (thesis 4.1). A new voter first joins as a
 /// learner.
@@ -265,7 +266,7 @@ fn invalid_or_untimely_changes_are_rejected() {
     // A valid target is still rejected on a follower, during a transfer, and during another change.
     let fewer = voters(&[S1, S2]);
     let refused = cluster.reconfigure(S2, Ticket(1), &fewer);
-    assert!(matches!(refused, Err(Refusal::NotLeader { .. })));
+    assert_matches!(refused, Err(Refusal::NotLeader { .. }));
     cluster.transfer(S1, Ticket(2), Some(S2)).expect("accepted");
     assert_eq!(
         cluster.reconfigure(S1, Ticket(1), &fewer),

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::kit::*;
+use std::assert_matches;
 
 /// A node whose removal is uncommitted may still campaign (pitfall M5). The leader fails after
 /// replicating S4's removal only to S4. Only S4's log can win, so it must lead once more (thesis
@@ -21,8 +22,9 @@ fn m5_removed_node_leads_if_only_its_log_can_win() {
     // isolated S1 may still consider itself a leader.
     cluster.partition(&[S1], &[S2, S3, S4]);
     cluster.run_for(Span::millis(6_000));
-    assert!(
-        matches!(cluster.leaders()[..], [S2] | [S3] | [S1, S2] | [S1, S3]),
+    assert_matches!(
+        cluster.leaders()[..],
+        [S2] | [S3] | [S1, S2] | [S1, S3],
         "{:?}",
         cluster.leaders()
     );
@@ -73,7 +75,7 @@ fn m6_removed_leader_commits_and_then_transfers() {
         committed(&cluster, S1, Ticket(1)) && committed(&cluster, S1, Ticket(2)),
         "both requests complete before the transfer"
     );
-    assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
+    assert_matches!(cluster.leaders()[..], [S2] | [S3]);
     let next = cluster.leaders()[0];
     assert!(!cluster.has_event(next, |kind| matches!(kind, Kind::StartedPreVote { .. })));
     assert_eq!(cluster.node(S1).removal_reports, 1);
@@ -138,8 +140,9 @@ fn r14_removed_leader_does_not_count_itself() {
         _ => false,
     };
     assert!(cluster.has_event(S1, won), "S1 wins with S3's vote too");
-    assert!(
-        matches!(cluster.leaders()[..], [S2] | [S3]),
+    assert_matches!(
+        cluster.leaders()[..],
+        [S2] | [S3],
         "S1 then transfers leadership"
     );
 }
@@ -166,7 +169,7 @@ fn m6_removed_leader_steps_down_if_the_transfer_fails() {
         }
     )));
     cluster.run_for(Span::millis(1_000));
-    assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
+    assert_matches!(cluster.leaders()[..], [S2] | [S3]);
 }
 
 /// The leader replicates to a removed node until that node has seen its removal commit (pitfall

@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_core::trace::{IgnoreReason, Kind, Role, VoteRefusal};
+use std::assert_matches;
 
 /// How many votes the node has rejected because its own log is corrupt.
 fn refused_as_suspect(cluster: &Cluster, id: u64) -> usize {
@@ -247,6 +248,6 @@ fn d3_boot_rejects_an_invalid_suspicion() {
         boot(Index(0), None, Term(4)),
         boot(Index(2), None, Term(5)),
     ] {
-        assert!(matches!(result, Err(BootError::Log(_))));
+        assert_matches!(result, Err(BootError::Log(_)));
     }
 }

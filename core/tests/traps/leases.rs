@@ -3,6 +3,7 @@
 use crate::kit::*;
 use raftwerk_core::trace::{FallBack, Kind, ReadProof, Role, Silence, VoteRefusal};
 use raftwerk_core::*;
+use std::assert_matches;
 
 /// The `transfer` flag of RequestVote. A leadership transfer is exempt from a promise not to vote.
 const TRANSFER: bool = true;
@@ -192,10 +193,10 @@ fn l6_leases_are_off_by_default() {
     );
 
     // Even with leases enabled, only the leader accepts a lease read.
-    assert!(matches!(
+    assert_matches!(
         cluster_with_x_at_index_3(3).read(S2, Ticket(1), ReadPath::Lease),
         Err(Refusal::NotLeader { .. })
-    ));
+    );
 }
 
 /// When the majority side of a partition elects a new leader, the old lease ends before the new one

@@ -6,6 +6,7 @@
 use crate::kit::*;
 use raftwerk_core::trace::{Kind, VoteRefusal};
 use raftwerk_core::*;
+use std::assert_matches;
 
 /// The best-connected node in each test.
 const HUB: NodeId = NodeId(S3);
@@ -113,7 +114,7 @@ fn e15_leader_that_cannot_receive_steps_down() {
             assert_eq!(cluster.leaders(), [S1], "its heartbeats prevent elections");
             assert!(!can_commit(&mut cluster, "x"));
         } else {
-            assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
+            assert_matches!(cluster.leaders()[..], [S2] | [S3]);
             assert!(can_commit(&mut cluster, "x"));
             // S1 keeps sending pre-votes, which have no effect.
             assert_eq!(elections_in_next_10_s(&mut cluster), 0);
@@ -159,8 +160,9 @@ fn e15_inner_node_of_a_chain_leads() {
     chain(&mut cluster);
     cluster.run_for(Span::millis(2_000));
     // A node inside the chain has a majority: itself and its two neighbours.
-    assert!(
-        matches!(cluster.leaders()[..], [S2] | [S3] | [S4]),
+    assert_matches!(
+        cluster.leaders()[..],
+        [S2] | [S3] | [S4],
         "{:?}",
         cluster.leaders()
     );
@@ -203,8 +205,9 @@ fn e15_hub_with_a_stale_log_cannot_lead() {
     cluster.blocked_links.remove(&(S2, S4));
     cluster.blocked_links.remove(&(S4, S2));
     cluster.run_for(Span::millis(3_000));
-    assert!(
-        matches!(cluster.leaders()[..], [S2] | [S4]),
+    assert_matches!(
+        cluster.leaders()[..],
+        [S2] | [S4],
         "{:?}",
         cluster.leaders()
     );

@@ -3,6 +3,7 @@
 use crate::kit::*;
 use raftwerk_core::trace::{IgnoreReason, Kind};
 use raftwerk_core::*;
+use std::assert_matches;
 
 /// S1 leads and "x" is committed at 3.
 fn cluster_with_x_at_index_3() -> Cluster {
@@ -216,10 +217,7 @@ fn l11_restarted_node_serves_no_stale_read() {
     cluster.restart(S2);
     for path in [ReadPath::Leader, ReadPath::Follower] {
         let refused = cluster.read(S2, Ticket(1), path);
-        assert!(matches!(
-            refused,
-            Err(Refusal::NotLeader { hint: None, .. })
-        ));
+        assert_matches!(refused, Err(Refusal::NotLeader { hint: None, .. }));
     }
     // S2 learns who the leader is, but not the commit index.
     cluster.slow_disks = [S2].into();
@@ -289,7 +287,7 @@ fn l12_reads_fail_when_leadership_is_lost() {
     assert_eq!(cluster.node(S1).read_results, [(Ticket(1), lost)]);
     assert_eq!(cluster.node(S2).read_results, [(Ticket(2), lost)]);
     let refused = cluster.read(S1, Ticket(3), ReadPath::Leader);
-    assert!(matches!(refused, Err(Refusal::NotLeader { .. })));
+    assert_matches!(refused, Err(Refusal::NotLeader { .. }));
 }
 
 /// A follower's retransmitted ReadIndex request takes only one slot in the leader's queue (pitfall

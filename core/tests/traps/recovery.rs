@@ -2,6 +2,7 @@
 
 use crate::kit::*;
 use raftwerk_core::*;
+use std::assert_matches;
 
 /// A sole voter commits an entry only once it is durable (pitfall R15).
 #[test]
@@ -98,7 +99,7 @@ fn r19_boot_rejects_a_log_newer_than_the_term() {
     disk.entries.push(noop(5, 2));
     disk.hard_state.term = Term(4);
     let refused = Raft::boot(config(S1), disk.clone(), Time(0));
-    assert!(matches!(refused, Err(BootError::Log(_))));
+    assert_matches!(refused, Err(BootError::Log(_)));
     disk.hard_state.term = Term(5);
     assert!(Raft::boot(config(S1), disk, Time(0)).is_ok());
 }

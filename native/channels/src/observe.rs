@@ -365,6 +365,7 @@ impl Drop for Subscription {
 mod tests {
     use super::*;
     use raftwerk_core::Span;
+    use std::assert_matches;
 
     const NODE: u64 = 1;
     const BOOT: u64 = 9;
@@ -413,7 +414,7 @@ mod tests {
         let now = clock::now();
         observer.push(item);
         assert_eq!(observer.audience(now), Audience::Viewers);
-        assert!(matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1));
+        assert_matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1);
         // Eleven seconds later, `OBSERVE_LINGER` has passed, so the items are freed.
         assert_eq!(observer.audience(now + Span(11_000_000)), Audience::Nobody);
         assert_eq!(observer.after(0), ItemsAfter::Gap { from: 1, to: 1 });
@@ -442,7 +443,7 @@ mod tests {
         assert_eq!(observer.audience(clock::now()), Audience::Viewers);
         let later = clock::now() + Span(11_000_000);
         assert_eq!(observer.audience(later), Audience::Recorders);
-        assert!(matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1));
+        assert_matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1);
         recorder.set_thin(false);
         assert_eq!(observer.audience(later), Audience::Viewers);
     }

@@ -184,6 +184,7 @@ mod tests {
     use super::*;
     use crate::snapshot_transfer::tests::harness;
     use raftwerk_disk::identity::Addresses;
+    use std::assert_matches;
     use std::sync::mpsc;
 
     #[tokio::test]
@@ -269,7 +270,7 @@ mod tests {
             let records = Arc::clone(records);
             std::thread::spawn(move || saved.send(records.save_disk_ids(&Default::default())));
             let limit = std::time::Duration::from_secs(60);
-            assert!(matches!(result.recv_timeout(limit), Ok(Ok(()))));
+            assert_matches!(result.recv_timeout(limit), Ok(Ok(())));
             Addresses::new()
         });
         other_write.unwrap();

@@ -5,6 +5,7 @@ use futures_util::StreamExt;
 use raftwerk_channels::limits::OBSERVE_SUBSCRIBERS;
 use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_wire::observe::{Report, ReportKind};
+use std::assert_matches;
 use std::cell::Cell;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -97,15 +98,14 @@ async fn write_is_traceable_across_nodes() {
     // A stream starts with a handshake, the node's Raft state and the list of cut links.
     for socket in [&mut at_leader, &mut at_follower] {
         let hello = next(socket).await;
-        assert!(
-            matches!(hello.kind, ReportKind::Hello { chaos: true, ref members, .. } if members.len() == 3)
+        assert_matches!(hello.kind, ReportKind::Hello { chaos: true, ref members, .. } if members.len() == 3
         );
         let view = next(socket).await;
         let ReportKind::View(view) = view.kind else {
             panic!("{view:?}")
         };
         assert_eq!((view.leader, view.voters.len()), (Some(leader), 3));
-        assert!(matches!(next(socket).await.kind, ReportKind::Cuts { to } if to.is_empty()));
+        assert_matches!(next(socket).await.kind, ReportKind::Cuts { to } if to.is_empty());
     }
     assert_eq!(cluster.put(follower, "x", b"1").await.status, 200);
     // Follow the write until it is both persisted and applied, in either order: followers can
@@ -287,10 +287,7 @@ async fn cross_origin_subscribers_are_rejected() {
     let mut socket = open(cluster.url(1), "", Some(&same_origin))
         .await
         .expect("the socket should be open");
-    assert!(matches!(
-        next(&mut socket).await.kind,
-        ReportKind::Hello { .. }
-    ));
+    assert_matches!(next(&mut socket).await.kind, ReportKind::Hello { .. });
 }
 
 /// Node 1 relays node 2's events (`?node=2`) exactly as node 2 reports them.

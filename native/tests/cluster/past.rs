@@ -6,6 +6,7 @@ use raftwerk_core::trace::Kind;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::ClusterRecording;
 use serde_json::json;
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 /// Fetches the event history from a node, as `(age, report)` pairs with the oldest first.
@@ -63,7 +64,7 @@ async fn history_has_every_leader_without_subscribers() {
     };
     for node in 1..=3 {
         let (_, last) = states(node).next_back().expect("a state");
-        assert!(matches!(&last.kind, ReportKind::View(view) if view.commit > 50));
+        assert_matches!(&last.kind, ReportKind::View(view) if view.commit > 50);
     }
     // Per-write events are not kept.
     assert!(reported.len() < 200, "{}", reported.len());

@@ -7,6 +7,7 @@ use raftwerk_core::{Body, ClusterId, Message, Term};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PROTOCOL, PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::newer::LEVEL;
+use std::assert_matches;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -57,7 +58,7 @@ async fn handshaken(cluster: &Cluster) -> Socket {
         .expect("timed out")
         .expect("the socket should be open")
         .expect("the value should be valid");
-    assert!(matches!(response, Ws::Binary(_)), "{response:?}");
+    assert_matches!(response, Ws::Binary(_));
     socket
 }
 

@@ -9,6 +9,7 @@ use raftwerk_net::client::channel::{CallError, Requests, Responses};
 use raftwerk_net::grpc::Code;
 use raftwerk_net::limits::WATCHES;
 use rustix::process::Signal;
+use std::assert_matches;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -203,7 +204,7 @@ async fn watches_are_refused_before_they_fill_a_node() {
                     }
                 }
                 Err(error) => {
-                    assert!(matches!(error, CallError::Status(status) if status.code == Code::Unavailable));
+                    assert_matches!(error, CallError::Status(status) if status.code == Code::Unavailable);
                     ended_streams += 1;
                     break false;
                 }
@@ -244,5 +245,5 @@ async fn watches_are_refused_before_they_fill_a_node() {
         admitted.push((requests, responses));
     };
     let end = timeout(TIMEOUT, responses.next()).await.unwrap();
-    assert!(matches!(end, Err(CallError::Status(status)) if status.code == Code::Unavailable));
+    assert_matches!(end, Err(CallError::Status(status)) if status.code == Code::Unavailable);
 }

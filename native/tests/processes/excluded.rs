@@ -10,6 +10,7 @@ use raftwerk_launcher::Process;
 use raftwerk_net::client::channel::CallError;
 use raftwerk_net::grpc::Code;
 use raftwerk_wire::client::Status;
+use std::assert_matches;
 use std::process::Command;
 use tokio::time::timeout;
 
@@ -60,7 +61,7 @@ async fn removed_member_ends_its_streams_and_refuses_grpc() {
     assert_eq!(change(&cluster, leader, &removal).await.status, 200);
     for mut stream in [watch, renewed, waiter] {
         let end = timeout(TIMEOUT, stream.next()).await.unwrap();
-        assert!(matches!(end, Err(CallError::Status(status)) if status.code == Code::Unavailable));
+        assert_matches!(end, Err(CallError::Status(status)) if status.code == Code::Unavailable);
     }
     assert!(!serves_grpc(&cluster, follower).await);
     // A node that waited for a request would also respond to this one.

@@ -5,6 +5,7 @@ use crate::common::{Cluster, TIMEOUT, problem};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_NODE, HEADER_SEQUENCE, HEADER_SESSION, ListPage};
 use rustix::process::Signal;
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 /// How many times to try to make a request overlap the fault. On a busy machine, the election can
@@ -92,10 +93,7 @@ async fn idempotent_requests_fail_over_to_next_leader() {
             put(&cluster, other, &value, &headers).await
         })
         .await;
-        assert!(
-            matches!(response.status.as_u16(), 200 | 504),
-            "{response:?}"
-        );
+        assert_matches!(response.status.as_u16(), 200 | 504, "{response:?}");
         // The write has failed over if a node other than the frozen leader executed it.
         written |= response.status == 200 && response.headers[HEADER_NODE] != leader.to_string();
         // Whatever the first outcome was, a retry in the session applies the write exactly once.

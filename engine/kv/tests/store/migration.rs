@@ -5,6 +5,7 @@ use raftwerk_kv::{
     ChunkCursor, Command, CommandResult, ImportStep, KeyValue, Keys, LEASE_LOG_VERSION, LeaseStep,
     MigrationStep, Operation, Put, Request, SharedLease, Store, StoreError, Transaction, Watch,
 };
+use std::assert_matches;
 
 /// The source discards the migrated keys, and rejects later requests for them as moved.
 const FINISH_ON_SOURCE: MigrationStep = MigrationStep::Drop { fence: true };
@@ -161,11 +162,11 @@ fn round_trip_preserves_revisions_and_leases() {
     // A grant with ID 0 lets the store choose. To avoid the source's IDs, the target puts the
     // migration's ID into the upper 32 bits.
     let granted = second.grant(0);
-    assert!(matches!(granted, CommandResult::LeaseGranted { lease, .. } if lease > 1 << 32));
+    assert_matches!(granted, CommandResult::LeaseGranted { lease, .. } if lease > 1 << 32);
 
     migrate(2, &mut second, &mut first, &seal_for_merge()).unwrap();
     assert_eq!(first.all_items(), before);
-    assert!(matches!(first.put("m2", "back"), CommandResult::Put { .. }));
+    assert_matches!(first.put("m2", "back"), CommandResult::Put { .. });
     // Both `a` and the returned `m1` are attached to lease 7, so three of the five keys remain.
     first.submit(Command::RevokeLeases { leases: vec![7] });
     assert_eq!(first.store.keys(), 3);
@@ -215,7 +216,7 @@ fn abort_keeps_keys_and_rejects_late_steps() {
         );
     }
     assert_eq!((first.all_items(), second.store.bytes()), (before, 0));
-    assert!(matches!(first.put("m2", ""), CommandResult::Put { .. }));
+    assert_matches!(first.put("m2", ""), CommandResult::Put { .. });
 }
 
 /// A merge must not leave keys behind, and a target must have neither keys in the interval nor an
@@ -350,7 +351,7 @@ fn session_caches_results_but_not_sealed_errors() {
         CommandResult::Rejected(StoreError::Sealed)
     );
     log.apply_step(1, &ABORT_ON_SOURCE).unwrap();
-    assert!(matches!(log.submit(write(2)), CommandResult::Put { .. }));
+    assert_matches!(log.submit(write(2)), CommandResult::Put { .. });
 }
 
 /// The client repeats a rejected write at the key's new store. A delayed duplicate must not execute
@@ -368,7 +369,7 @@ fn moved_write_stays_rejected_after_key_returns() {
     migrate(2, &mut second, &mut first, &seal_for_merge()).unwrap();
     let before = first.all_items();
     assert_eq!((first.submit(write(1)), first.all_items()), (moved, before));
-    assert!(matches!(first.submit(write(2)), CommandResult::Put { .. }));
+    assert_matches!(first.submit(write(2)), CommandResult::Put { .. });
 }
 
 #[test]
@@ -445,10 +446,10 @@ fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
     // Unless it is upgraded, a migration step is encoded in format 6.
     let mut old = populated_store();
     old.apply_step(1, &seal_m_to_t()).unwrap();
-    assert!(matches!(
+    assert_matches!(
         old.submit(revoke.clone()),
         CommandResult::LeasesRevoked { count: 1, .. }
-    ));
+    );
 
     let mut log = populated_store();
     let entry = Request::from(Command::Migration {

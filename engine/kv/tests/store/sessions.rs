@@ -4,6 +4,7 @@ use raftwerk_kv::{
     Command, CommandResult, Detail, MAX_SESSION_CACHE_BYTES, MAX_SESSIONS, MAX_VALUE_BYTES,
     Request, SessionInfo, Store,
 };
+use std::assert_matches;
 
 use crate::{ExpectedItem, Log, item};
 
@@ -201,13 +202,13 @@ fn total_cached_values_are_bounded() {
         if at < 2 {
             assert_eq!(result, CommandResult::StaleSequence { last: 1 });
         } else {
-            assert!(matches!(
+            assert_matches!(
                 result,
                 CommandResult::Put {
                     previous: Some(_),
                     ..
                 }
-            ));
+            );
         }
     }
     // A store that was loaded from a snapshot must count the same cached bytes, and so evict the
@@ -243,12 +244,12 @@ fn older_formats_evict_nothing() {
     let mut log = Log::default();
     for session in replace_large_values(&mut log, 20, Detail::Unbounded) {
         let result = retry(&mut log, session);
-        assert!(matches!(
+        assert_matches!(
             result,
             CommandResult::Put {
                 previous: Some(_),
                 ..
             }
-        ));
+        );
     }
 }

@@ -362,6 +362,7 @@ impl Discovery {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     /// With `--expect 1`, a node that finds nobody proposes a cluster of its own. Once it has found
     /// a cluster it must join that one, even if it has to wait for a leader.
@@ -373,13 +374,12 @@ mod tests {
         };
         let mut decide = |round: &DiscoveryRound| discovery.decide(round, ClusterId(1));
         let mut round = DiscoveryRound::default();
-        assert!(matches!(decide(&round), JoinDecision::Plan(Some(_), _)));
+        assert_matches!(decide(&round), JoinDecision::Plan(Some(_), _));
         round.members.push(Status::default());
-        assert!(
-            matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader"))
+        assert_matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader")
         );
         // Now the discovered node knows a leader. `RequestId` names it by its index, 0.
         round.members[0].leader = Some(NodeId(1));
-        assert!(matches!(decide(&round), JoinDecision::RequestId(members) if members == [0]));
+        assert_matches!(decide(&round), JoinDecision::RequestId(members) if members == [0]);
     }
 }

@@ -10,6 +10,7 @@ use raftwerk_core::{ClusterId, Index, Span, Time};
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
+use std::assert_matches;
 
 const OURS: ClusterId = ClusterId(1);
 const OTHER: ClusterId = ClusterId(2);
@@ -95,7 +96,7 @@ fn removed_directory_keeps_its_cluster() {
     assert!(!wait_reason(&mut discovery, Vec::new()).contains("--bootstrap"));
     assert!(wait_reason(&mut discovery, vec![status(OTHER, 1)]).contains("another cluster"));
     let decision = discovery.decide(&round(vec![status(OTHER, 1), status(OURS, 2)]), OTHER);
-    assert!(matches!(decision, JoinDecision::RequestId(indexes) if indexes == [1]));
+    assert_matches!(decision, JoinDecision::RequestId(indexes) if indexes == [1]);
     discovery.join.clear();
     assert!(wait_reason(&mut discovery, Vec::new()).contains("without --bootstrap"));
 }
@@ -111,7 +112,7 @@ fn node_behind_a_balancer_asks_the_leader_directly() {
     assert_eq!(discovery.referrals(&round)[0].url, url(2));
     round.members.push(status(OURS, 2));
     let decision = discovery.decide(&round, OTHER);
-    assert!(matches!(decision, JoinDecision::RequestId(indexes) if indexes == [1, 0]));
+    assert_matches!(decision, JoinDecision::RequestId(indexes) if indexes == [1, 0]);
     assert!(!wait_reason(&mut discovery, Vec::new()).contains("--bootstrap"));
 }
 

@@ -234,7 +234,7 @@ impl Waiter {
 
     /// Reports the first change that [`WaiterStep::Watch`] saw, or `None` if the changes were compacted.
     pub fn on_wake(&mut self, change: Option<&Change>) {
-        assert!(matches!(self.state, State::Watching { .. }));
+        std::assert_matches!(self.state, State::Watching { .. });
         // A put of this call's key came from another call with the same lease.
         if let (Some(Change::Put(item)), Some(entry)) = (change, &mut self.entry) {
             entry.is_overwritten |= item.key == self.key;

@@ -21,6 +21,7 @@ use raftwerk_core::{ClusterId, Config, Durable, HardState, Members, Message, Raf
 use raftwerk_kv::{Command, CommandResult, Store};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeChange};
+use std::assert_matches;
 
 #[derive(Clone, Copy, Debug)]
 enum TestCaller {
@@ -386,8 +387,7 @@ fn write_succeeds_at_any_node_and_leaves_no_timer() {
     for node_index in 0..3 {
         cluster.start_put(node_index, MAIN, "a");
         // The empty store is at revision 1, so the first put gets revision 2.
-        assert!(
-            matches!(cluster.next_result(), Ok(CommandResult::Put { revision, .. }) if revision == node_index as u64 + 2)
+        assert_matches!(cluster.next_result(), Ok(CommandResult::Put { revision, .. }) if revision == node_index as u64 + 2
         );
     }
     cluster.step();
@@ -406,7 +406,7 @@ fn diverged_leader_accepts_only_settings() {
     cluster.env.is_diverged = true;
     cluster.start_put(leader, MAIN, "a");
     let result = cluster.next_result();
-    assert!(matches!(result, Err(AttemptError::Reported(_))));
+    assert_matches!(result, Err(AttemptError::Reported(_)));
     cluster.start_write(leader, MAIN, Settings::default().to_command());
     cluster.next_result().unwrap();
     assert_eq!(cluster.nodes[leader][MAIN].store().keys(), 0);
@@ -419,10 +419,7 @@ fn write_to_isolated_leader_fails_after_election() {
     let started = cluster.now;
     cluster.isolated_node = Some(leader);
     cluster.start_put((leader + 1) % 3, MAIN, "a");
-    assert!(matches!(
-        cluster.next_result(),
-        Err(AttemptError::LeaderDeposed)
-    ));
+    assert_matches!(cluster.next_result(), Err(AttemptError::LeaderDeposed));
     assert!(cluster.now.since(started) < crate::forward::FORWARD_TIMEOUT);
 }
 
@@ -438,10 +435,9 @@ fn pinned_read_rejects_other_replica() {
             ..tasks::main_read_barrier()
         },
     );
-    assert!(matches!(
+    assert_matches!(
         cluster.next_result(),
-        Err(AttemptError::Stopped(was_submitted)) if !was_submitted
-    ));
+        Err(AttemptError::Stopped(was_submitted)) if !was_submitted);
 }
 
 #[test]
@@ -465,10 +461,10 @@ fn keys_migrate_to_new_range_and_back() {
         },
     );
     cluster.start_put(follower, MAIN, "b3");
-    assert!(matches!(
+    assert_matches!(
         cluster.next_result(),
         Err(AttemptError::Replied(Reply::Write(WriteOutcome::StaleMap)))
-    ));
+    );
     for node_index in 0..3 {
         cluster.start_put(node_index, GroupId(1), "b3");
         cluster.next_result().unwrap();

@@ -5,6 +5,7 @@ use raftwerk_core::{Index, Span};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{NodeLabel, RangeChange, RangeMap};
+use std::assert_matches;
 
 /// Placement on node 1, the leader of three voters, with a driver that completes every task
 /// immediately.
@@ -162,8 +163,7 @@ fn rejected_startup_range_does_not_block_the_next() {
             .map(|range| &range.name)
             .eq(["a", "c"])
     );
-    assert!(
-        matches!(&harness.outputs[..], [PlacementOutput::RangeNotAdded(reason)] if reason.contains("overlaps"))
+    assert_matches!(&harness.outputs[..], [PlacementOutput::RangeNotAdded(reason)] if reason.contains("overlaps")
     );
 }
 
@@ -192,24 +192,24 @@ fn full_disk_transfers_are_rate_limited() {
     harness.proposal_outcome = TaskOutcome::Failed;
     harness.placement.set_disk_full(true);
     (0..5).for_each(|_| harness.round());
-    assert!(matches!(
+    assert_matches!(
         harness.outputs[..],
         [PlacementOutput::Task(
             _,
             Task::TransferLeadership(NodeId(2))
         )]
-    ));
+    );
     // This harness never moves leadership, as if it had come back. After ten seconds, node 1 tries
     // a second transfer.
     harness.now = harness.now + Span::millis(10_000);
     (0..5).for_each(|_| harness.round());
-    assert!(matches!(
+    assert_matches!(
         harness.outputs[..],
         [
             _,
             PlacementOutput::Task(_, Task::TransferLeadership(NodeId(2)))
         ]
-    ));
+    );
     // Once the map can be written again, the node records its full disk there.
     harness.proposal_outcome = TaskOutcome::Done;
     harness.round();

@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_kv::{Command, Operation, Put, Request, Transaction};
+use std::assert_matches;
 
 const MIB: u64 = 1 << 20;
 
@@ -180,7 +181,7 @@ fn history_shrinks_as_keys_grow() {
     assert_eq!(leader.tick(0), None);
     // Four more keys lower the limit to (136 - 5) / 2 MiB, which is less than 66 MiB.
     (1..5).for_each(|key| leader.apply(put_one_mib(key)));
-    assert!(matches!(leader.tick(0), Some((_, CompactionCause::Memory))));
+    assert_matches!(leader.tick(0), Some((_, CompactionCause::Memory)));
     assert!(leader.store.history_bytes() < 65 * MIB);
     assert_eq!(leader.tick(0), None);
 }

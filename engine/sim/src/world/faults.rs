@@ -336,6 +336,7 @@ fn first_fault_time(stream: &mut Stream, is_enabled: bool, min: u64, max: u64) -
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     impl Fault {
         /// The action of a fault that has exactly one.
@@ -377,7 +378,7 @@ mod tests {
         // A disk stalls for 5 microseconds. Nodes that are down do not count against its limit.
         let fault = faults.draw(now, &setup.faults, state).unwrap();
         let stall = fault.action().clone();
-        assert!(matches!(stall, Action::StallDisk(1..=3)), "{stall:?}");
+        assert_matches!(stall, Action::StallDisk(1..=3));
         assert_eq!(faults.due(), now + 5);
         assert_eq!(faults.take_expired(now + 5), Some(vec![stall]));
         // `max_down` is 1, so while one disk is stalled, the next stall is skipped.

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use raftwerk_core::{
     Entry, EntryBody, Index, Lane, LogId, Members, Round, SnapshotMeta, Standing, Term,
 };
+use std::assert_matches;
 
 // Arbitrary values for the envelope of a message frame.
 const GROUP: GroupId = GroupId(0);
@@ -88,14 +89,14 @@ fn limits_hold() {
         id: LogId::new(1, 1),
         body: EntryBody::Command(vec![0; MAX_FRAME_BYTES].into()),
     };
-    assert!(matches!(
+    assert_matches!(
         encode(GROUP, SERIAL, BOOT, &append(vec![big])),
         Err(FrameError::TooLong { .. })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         decode(&vec![PROTOCOL; MAX_FRAME_BYTES + 1]),
         Err(FrameError::TooLong { .. })
-    ));
+    );
     // A 2 MiB command fits in a frame.
     let fitting = Entry {
         id: LogId::new(1, 1),

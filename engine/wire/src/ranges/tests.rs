@@ -11,6 +11,7 @@ use crate::ids::{GroupId, NodeId, ReplicaId};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use raftwerk_kv::Keys;
+use std::assert_matches;
 
 /// A cluster of healthy voters with no ranges.
 fn cluster(nodes: u64) -> RangesView {
@@ -204,10 +205,10 @@ fn only_leaving_leader_transfers_to_drained_node() {
     );
     // Node 1 stays the leader, and goes on to demote node 2.
     view.leader = Some(NodeId(1));
-    assert!(matches!(
+    assert_matches!(
         view.decide(Some(min_nodes)).unwrap().action,
         Action::Members(_)
-    ));
+    );
 }
 
 fn replica_counts(view: &RangesView) -> Vec<usize> {

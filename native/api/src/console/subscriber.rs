@@ -144,6 +144,7 @@ async fn write(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use tokio::time::timeout;
 
     #[tokio::test]
@@ -154,6 +155,6 @@ mod tests {
         assert!(timeout(long_pause, &mut stalled).await.is_err());
         report_too_many(&shortage);
         let result = timeout(Duration::from_secs(60), stalled).await.unwrap();
-        assert!(matches!(result, Err(Some((code, _))) if code == TOO_SLOW));
+        assert_matches!(result, Err(Some((code, _))) if code == TOO_SLOW);
     }
 }

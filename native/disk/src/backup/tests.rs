@@ -4,6 +4,7 @@ use super::*;
 use proptest::prelude::*;
 use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
 use raftwerk_wire::ids::NodeId;
+use std::assert_matches;
 
 fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
     let mut store = Store::new();
@@ -144,7 +145,7 @@ fn formats_are_stable() {
     let (_, found) = read(&format_1).unwrap();
     assert_eq!(found, store.range(b"", None, 9).items);
     let newer = read(&written(3, b"", b""));
-    assert!(matches!(newer, Err(BackupError::Newer { format: 3 })));
+    assert_matches!(newer, Err(BackupError::Newer { format: 3 }));
 }
 
 proptest! {
@@ -188,10 +189,10 @@ fn missing_or_mismatched_range_is_detected() {
     assert!((0..complete.len()).all(|length| count_stores(&complete[..length]).is_err()));
     // A range at another revision than the first header lists, and a range too many.
     for invalid in [[main, range(8)], [complete, range(7)]] {
-        assert!(matches!(
+        assert_matches!(
             count_stores(&invalid.concat()),
             Err(BackupError::Corrupt(_))
-        ));
+        );
     }
 }
 

@@ -6,6 +6,7 @@ use crate::wal::{MAIN, Sizes};
 use raftwerk_core::{ClusterId, Entries, HardState, Term};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::record::{FORMAT, FileIdentity, Replica};
+use std::assert_matches;
 use std::sync::Mutex;
 
 const RANGE: GroupId = GroupId(7);
@@ -86,18 +87,9 @@ fn queued_writes_of_all_groups_share_one_sync() {
     (2..=40).for_each(|seq| main.write(write(seq)));
     (1..=5).for_each(|seq| range.write(write(seq)));
     drop(held);
-    assert!(matches!(
-        next(&main_reports),
-        DiskReport::Synced(WriteSeq(1))
-    ));
-    assert!(matches!(
-        next(&main_reports),
-        DiskReport::Synced(WriteSeq(40))
-    ));
-    assert!(matches!(
-        next(&range_reports),
-        DiskReport::Synced(WriteSeq(5))
-    ));
+    assert_matches!(next(&main_reports), DiskReport::Synced(WriteSeq(1)));
+    assert_matches!(next(&main_reports), DiskReport::Synced(WriteSeq(40)));
+    assert_matches!(next(&range_reports), DiskReport::Synced(WriteSeq(5)));
     drop((flusher, main, range));
     let calls = files.calls() - calls;
     assert_eq!(calls, 2 * 3, "write, sync and watermark, twice");
@@ -119,23 +111,23 @@ fn d7_every_group_is_told_about_disk_space() {
     let flusher = Flusher::start(wal, reserve_bytes, |_, _| ());
     let (main, reports) = queue(&flusher, MAIN);
     main.write(write(1));
-    assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(1))));
+    assert_matches!(next(&reports), DiskReport::Synced(WriteSeq(1)));
     // The disk fills up, so the next write uses the reserve.
     files.set_space(Some(files.used()));
     main.write(write(2));
-    assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(2))));
-    assert!(matches!(next(&reports), DiskReport::LowSpace(true)));
+    assert_matches!(next(&reports), DiskReport::Synced(WriteSeq(2)));
+    assert_matches!(next(&reports), DiskReport::LowSpace(true));
     // A group that starts later is told too.
     let (_range, range_reports) = queue(&flusher, RANGE);
-    assert!(matches!(next(&range_reports), DiskReport::LowSpace(true)));
+    assert_matches!(next(&range_reports), DiskReport::LowSpace(true));
     main.write(write(3));
-    assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(3))));
+    assert_matches!(next(&reports), DiskReport::Synced(WriteSeq(3)));
     // Space is freed.
     files.set_space(None);
-    assert!(matches!(next(&reports), DiskReport::LowSpace(false)));
-    assert!(matches!(next(&range_reports), DiskReport::LowSpace(false)));
+    assert_matches!(next(&reports), DiskReport::LowSpace(false));
+    assert_matches!(next(&range_reports), DiskReport::LowSpace(false));
     main.write(write(4));
-    assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(4))));
+    assert_matches!(next(&reports), DiskReport::Synced(WriteSeq(4)));
 }
 
 #[test]
@@ -149,14 +141,13 @@ fn failure_is_reported_to_every_group_and_not_retried() {
     let (_range, range_reports) = queue(&flusher, RANGE);
     main.write(write(1));
     let failed = next(&main_reports);
-    assert!(
-        matches!(&failed, DiskReport::Failed { seq: WriteSeq(1), error } if error.contains("sync"))
+    assert_matches!(&failed, DiskReport::Failed { seq: WriteSeq(1), error } if error.contains("sync")
     );
-    assert!(matches!(next(&range_reports), DiskReport::Failed { .. }));
+    assert_matches!(next(&range_reports), DiskReport::Failed { .. });
     let calls = files.calls();
     main.write(write(2));
     assert!(main_reports.recv().is_err(), "the thread has ended");
-    assert!(matches!(flusher.call(|_| Ok(())), Err(WalError::Closed)));
+    assert_matches!(flusher.call(|_| Ok(())), Err(WalError::Closed));
     assert_eq!(
         files.calls(),
         calls,

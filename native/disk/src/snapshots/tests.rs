@@ -12,6 +12,7 @@ use raftwerk_core::{ClusterId, Index, Members, Membership, Term};
 use raftwerk_kv::{Command, Request};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::snapshot::set_length_and_hash;
+use std::assert_matches;
 use std::sync::mpsc::Receiver as Reports;
 use std::time::Duration;
 
@@ -321,8 +322,9 @@ fn snapshot_write_is_atomic() {
             assert!(write(&files, 1, 30).is_err());
             let files = files.crash(mode);
             let (found, corrupt_files) = startup_snapshot(&files, &log_after(5));
-            assert!(
-                matches!(found, Selected::UpTo(9 | 30)),
+            assert_matches!(
+                found,
+                Selected::UpTo(9 | 30),
                 "call {call}, {mode:?}: {found:?}"
             );
             assert_eq!(corrupt_files, 0, "call {call}, {mode:?}");
@@ -499,10 +501,7 @@ fn s7_transfer_resumes_at_received_offset() {
         harness.exchange(TERM + 1, &meta, 0, &[]),
         Ack::Staged(total)
     );
-    assert!(matches!(
-        harness.report(),
-        SnapshotEvent::Staged { store: None, .. }
-    ));
+    assert_matches!(harness.report(), SnapshotEvent::Staged { store: None, .. });
     harness.snapshots.set_commit_index(40);
     assert_eq!(
         harness.exchange(TERM + 2, &meta, 0, &[]),
@@ -521,8 +520,7 @@ fn s7_invalid_snapshot_is_never_staged() {
     let mut corrupt = state.clone();
     corrupt[90] ^= 4;
     assert_eq!(harness.exchange(TERM, &meta, 0, &corrupt), Ack::Partial(0));
-    assert!(
-        matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("in transit"))
+    assert_matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("in transit")
     );
     // The hash is right, but the content is not a state.
     let mut other = meta.clone();
@@ -531,13 +529,12 @@ fn s7_invalid_snapshot_is_never_staged() {
         harness.exchange(TERM, &other, 0, b"no state at all"),
         Ack::Partial(0)
     );
-    assert!(matches!(harness.report(), SnapshotEvent::Warning(_)));
+    assert_matches!(harness.report(), SnapshotEvent::Warning(_));
     // The state is newer than the snapshot's last entry.
     let mut short = meta.clone();
     short.last.index = Index(39);
     assert_eq!(harness.exchange(TERM, &short, 0, &state), Ack::Partial(0));
-    assert!(
-        matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("newer than"))
+    assert_matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("newer than")
     );
     // An oversized snapshot is ignored, and a valid one is still accepted afterwards.
     let huge = SnapshotMeta {
@@ -581,10 +578,7 @@ fn disk_error_fails_only_the_snapshot() {
             assert_eq!(call, 4, "write, sync, rename and directory sync");
             return;
         }
-        assert!(
-            matches!(harness.report(), SnapshotEvent::Warning(_)),
-            "{call}"
-        );
+        assert_matches!(harness.report(), SnapshotEvent::Warning(_), "{call}");
     }
     panic!("the snapshot was never staged");
 }
@@ -597,7 +591,7 @@ fn older_snapshots_are_deleted_on_activation() {
     }
     harness.snapshots.set_active(LogId::new(1, 20));
     harness.snapshots.take(snapshot(1, 40).0, store(40));
-    assert!(matches!(harness.report(), SnapshotEvent::Taken(..)));
+    assert_matches!(harness.report(), SnapshotEvent::Taken(..));
     let names = harness.files.names().unwrap();
     let left = [20, 30, 40].map(|index| active_name(LogId::new(1, index)));
     assert_eq!(names, left);
@@ -627,7 +621,7 @@ fn preloaded_snapshot_is_used_only_if_selected() {
     // A snapshot that ends before the log starts is freed without being used.
     dir.preload().unwrap();
     let (found, _) = find(&dir, &log_after(40)).unwrap();
-    assert!(matches!(found, Lookup::Lost));
+    assert_matches!(found, Lookup::Lost);
     assert!(dir.take_preloaded().is_none());
 }
 
@@ -654,7 +648,7 @@ fn large_snapshot_is_hashed_to_the_end_after_a_decoding_error() {
     assert!(load(&meta, &state).is_ok_and(|(_, loaded)| loaded == store));
     // The state begins with its version.
     state[0] = 9;
-    assert!(matches!(load(&meta, &state), Err(Corrupt(_))));
+    assert_matches!(load(&meta, &state), Err(Corrupt(_)));
     set_length_and_hash(&mut meta, &state);
-    assert!(matches!(load(&meta, &state), Err(Newer(_))));
+    assert_matches!(load(&meta, &state), Err(Newer(_)));
 }

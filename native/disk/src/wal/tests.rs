@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use raftwerk_core::{ClusterId, Entry, EntryBody, HardState, Index, LogId, Term, Write, WriteSeq};
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::record::{FORMAT, FileIdentity, Header};
+use std::assert_matches;
 
 const OWNER: FileIdentity = FileIdentity {
     format: FORMAT,
@@ -258,8 +259,9 @@ fn acknowledged_last_record_is_not_truncated() {
     for length in 0..seal_offset - 8 {
         files.set_bytes(&name, complete[..length].to_vec());
         let error = open(&files, ONE_FILE).err().expect("recovery should fail");
-        assert!(
-            matches!(error, WalError::Unrecoverable { .. }),
+        assert_matches!(
+            error,
+            WalError::Unrecoverable { .. },
             "length {length}: {error}"
         );
         assert_eq!(
@@ -269,10 +271,7 @@ fn acknowledged_last_record_is_not_truncated() {
         );
     }
     files.remove(&name).unwrap();
-    assert!(matches!(
-        open(&files, ONE_FILE),
-        Err(WalError::Unrecoverable { .. })
-    ));
+    assert_matches!(open(&files, ONE_FILE), Err(WalError::Unrecoverable { .. }));
 }
 
 /// Flips one bit in each byte in turn, and also erases the watermark. Recovery may then mistake the
@@ -325,8 +324,9 @@ fn append_in_batches(files: &MemFiles, sizes: Sizes, writes: &[Write], batch_siz
     let mut acknowledged = 0;
     for batch in writes.chunks(batch_size) {
         if append(&mut wal, batch).is_err() {
-            assert!(
-                matches!(append(&mut wal, batch), Err(WalError::Closed)),
+            assert_matches!(
+                append(&mut wal, batch),
+                Err(WalError::Closed),
                 "a failed WAL must stay closed"
             );
             break;
@@ -432,8 +432,7 @@ fn wal_of_another_node_is_rejected() {
     let error = Wal::open(files, other, SMALL)
         .err()
         .expect("opening should fail");
-    assert!(
-        matches!(error, WalError::Foreign { found } if found == OWNER),
+    assert_matches!(error, WalError::Foreign { found } if found == OWNER,
         "{error}"
     );
 }

@@ -1,6 +1,7 @@
 //! The client against servers that respond, hang, disconnect or are not listening.
 
 use super::*;
+use std::assert_matches;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
@@ -102,7 +103,7 @@ async fn refused_connection_is_not_sent() {
     let error = get_within(&Client::default(), address, short_limits())
         .await
         .unwrap_err();
-    assert!(matches!(error, ClientError::NotSent(_)), "{error:?}");
+    assert_matches!(error, ClientError::NotSent(_));
 }
 
 #[tokio::test]
@@ -139,9 +140,7 @@ async fn oversized_response_is_rejected() {
                   01234567890123456789012345678901234567890123456789012345678901234567890";
     let address = server(response, KEEP_OPEN).await;
     let error = get(&Client::default(), address).await.unwrap_err();
-    assert!(
-        matches!(error, ClientError::TooLarge { limit, .. } if limit == BODY_LIMIT),
-        "{error:?}"
+    assert_matches!(error, ClientError::TooLarge { limit, .. } if limit == BODY_LIMIT
     );
 }
 

@@ -14,6 +14,7 @@ use raftwerk_wire::frame::{Incoming, PeerHello, decode};
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::snapshot::set_length_and_hash;
+use std::assert_matches;
 
 // Values for the `staged` argument of `Harness::acknowledge`.
 const COMPLETE: bool = true;
@@ -248,8 +249,7 @@ async fn corrupt_snapshot_is_never_sent_in_full() {
         }
         let link = harness.peers.links.find(NodeId(2)).unwrap();
         for frame in link.bulk().drain(..) {
-            assert!(
-                matches!(decode(&frame), Ok(Incoming::Chunk(chunk)) if meta.bytes > chunk.offset + chunk.bytes.len() as u64)
+            assert_matches!(decode(&frame), Ok(Incoming::Chunk(chunk)) if meta.bytes > chunk.offset + chunk.bytes.len() as u64
             );
         }
     }

@@ -14,24 +14,24 @@ use raftwerk_core::{EntryBody, Index, LogId, Raft, ReadPath, Term};
 use raftwerk_kv::{CommandResult, Store};
 use raftwerk_node::{AppliedWrite, WriteOutcome};
 use raftwerk_wire::observe::ReportKind;
+use std::assert_matches;
 use tokio::sync::oneshot;
 
 #[test]
 fn writes_reads_and_stops() {
     let harness = start();
-    assert!(matches!(
+    assert_matches!(
         harness.put("1"),
         WriteOutcome::Applied(AppliedWrite {
             result: CommandResult::Put { revision: 2, .. },
             term: 1,
             ..
         })
-    ));
+    );
     let found = harness.get();
     // Revision 1 is the empty store, and a leader read has no age.
     assert_eq!((found.revision, found.term, found.age_ms), (2, 1, None));
-    assert!(
-        matches!(found.result, QueryResult::Range(Ok(found)) if *found.items[0].value == *b"1")
+    assert_matches!(found.result, QueryResult::Range(Ok(found)) if *found.items[0].value == *b"1"
     );
     harness.inbox.push_event(PriorityEvent::Stop);
     assert!(harness.end().is_ok());
@@ -65,8 +65,7 @@ fn observed_events_link_to_their_causes() {
         .collect();
     // The boot event is retained, although nobody had subscribed when it happened.
     let booted = &events[0].event;
-    assert!(
-        matches!(booted.kind, Kind::Booted { term: Term(0), last, .. } if last.index == Index(1)),
+    assert_matches!(booted.kind, Kind::Booted { term: Term(0), last, .. } if last.index == Index(1),
         "{booted:?}"
     );
     assert_eq!((booted.cause, booted.term), (Cause::Boot, Term(0)));
@@ -82,7 +81,7 @@ fn observed_events_link_to_their_causes() {
     let persisted = find(&|kind| matches!(kind, Kind::Persisted { .. }));
     let committed = find(&|kind| matches!(kind, Kind::Committed { .. }));
     let applying = find(&|kind| matches!(kind, Kind::Applying { .. }));
-    assert!(matches!(persisted.event.cause, Cause::Disk(_)));
+    assert_matches!(persisted.event.cause, Cause::Disk(_));
     assert_eq!(persisted.cause, Some(appended.id));
     assert_eq!(committed.cause, Some(persisted.id));
     assert_eq!(applying.cause, Some(committed.id));

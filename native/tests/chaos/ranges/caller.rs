@@ -8,6 +8,7 @@ use hyper::http::Method;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{Item, ListPage};
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN, RangesView};
+use std::assert_matches;
 use std::process::{Command, Output};
 use std::sync::Arc;
 use std::time::Instant;
@@ -103,7 +104,7 @@ impl Caller {
             let stderr_text = String::from_utf8_lossy(&output.stderr);
             let message = stderr_text.rsplit("raftwerk: ").next().unwrap_or_default();
             println!("  `{line}`, {}: {}", output.status, message.trim());
-            assert!(matches!(output.status.code(), Some(1 | 2)), "{stderr_text}");
+            assert_matches!(output.status.code(), Some(1 | 2), "{stderr_text}");
         }
         output
     }

@@ -6,6 +6,7 @@ use crate::common::{problem, sleep_up_to_ms};
 use hyper::http::Method;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, Item, SessionOpened, WriteResult};
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
@@ -100,10 +101,7 @@ impl Key {
         let path = format!("/v1/kv/{key}?if_revision={revision}");
         let value = value.to_string();
         let response = caller.retry(Method::PUT, &path, &[], &value).await;
-        assert!(
-            matches!(response.status.as_u16(), 200 | 412),
-            "{response:?}"
-        );
+        assert_matches!(response.status.as_u16(), 200 | 412, "{response:?}");
         (response.status == 200).then_some(response)
     }
 

@@ -4,6 +4,7 @@ use super::plan::{FIRST_HOST, HOSTS, Outage, Step};
 use crate::common::{Cluster, TIMEOUT, wait_for};
 use raftwerk_wire::client::{MemberStatus, Status};
 use rustix::process::Signal;
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -107,7 +108,7 @@ impl<'a> Operator<'a> {
                 self.cluster.signal(host, Signal::TERM);
                 // A process that has yet to install its signal handlers has no exit code.
                 let (code, last_line) = self.cluster.wait_for_exit(host).await;
-                assert!(matches!(code, Some(0) | None), "host {host}: {last_line}");
+                assert_matches!(code, Some(0) | None, "host {host}: {last_line}");
             }
         }
     }

@@ -6,6 +6,7 @@ use raftwerk_net::client::events::{EventReader, WatchEvent};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::watch::{WatchChange, WatchUpdate};
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::time::Instant;
 
@@ -36,7 +37,7 @@ impl Watch {
                 Some(WatchEvent::Update(update)) if wanted(&update) => return Ok(update),
                 Some(WatchEvent::Update(_)) => {}
                 Some(WatchEvent::End(problem)) => {
-                    assert!(matches!(self.stream.next().await, Ok(None)));
+                    assert_matches!(self.stream.next().await, Ok(None));
                     return Err(problem.kind);
                 }
                 None => {
@@ -245,7 +246,7 @@ async fn event_source_keeps_reconnecting_without_a_quorum() {
     let response = cluster.client(1).with_headers(&headers).get(path).await;
     assert_eq!(response.status, 200);
     let events = EventReader::default().feed(&response.body).expect("events");
-    assert!(matches!(&events[..], [WatchEvent::End(problem)] if problem.kind == "no_leader"));
+    assert_matches!(&events[..], [WatchEvent::End(problem)] if problem.kind == "no_leader");
     // That page is not in `--console-urls`, so its browser hides the response.
     let metrics = cluster.client(1).get("/metrics").await;
     let metrics = String::from_utf8_lossy(&metrics.body);

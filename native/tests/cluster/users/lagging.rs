@@ -11,6 +11,7 @@ use raftwerk_net::grpc::Code;
 use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::routes::Route;
 use serde_json::json;
+use std::assert_matches;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use tokio::time::timeout;
@@ -534,10 +535,7 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     )
     .await;
     let response = anonymous.get("/v1/kv/r/new?read=follower").await;
-    assert!(
-        matches!(response.status.as_u16(), 401 | 503),
-        "{response:?}"
-    );
+    assert_matches!(response.status.as_u16(), 401 | 503, "{response:?}");
 }
 
 /// The range's leader is cut off from the leader of `main`. Once `enable` has returned, it must no
@@ -564,8 +562,5 @@ async fn enabling_waits_for_a_range_that_it_cannot_reach() {
     wait_until(read, |response| response.status == 200).await;
     change_access(cluster, json!({"do": "enable"})).await;
     let response = read().await;
-    assert!(
-        matches!(response.status.as_u16(), 401 | 503 | 504),
-        "{response:?}"
-    );
+    assert_matches!(response.status.as_u16(), 401 | 503 | 504, "{response:?}");
 }

@@ -5,6 +5,7 @@ use super::{ANONYMOUS, ROOT, send_ok};
 use crate::common::{Client, Cluster, wait_for, wait_until};
 use raftwerk_net::client::Response;
 use serde_json::json;
+use std::assert_matches;
 use std::ops::Range;
 
 /// Grants these leases, each with two of Bob's keys, and migrates the second key to the new range
@@ -158,10 +159,7 @@ async fn a_lagging_replica_does_not_approve_a_renewal() {
     )
     .await;
     let response = renew().await;
-    assert!(
-        matches!(response.status.as_u16(), 403 | 503),
-        "{response:?}"
-    );
+    assert_matches!(response.status.as_u16(), 403 | 503, "{response:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

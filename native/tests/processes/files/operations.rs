@@ -9,6 +9,7 @@ use raftwerk_bulk::{
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
+use std::assert_matches;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -217,10 +218,10 @@ async fn export_uses_smaller_pages_after_a_timeout() {
 #[tokio::test]
 async fn small_rename_is_atomic_and_keeps_concurrent_writes() {
     let fixture = Fixture::new(2, &[]);
-    assert!(matches!(
+    assert_matches!(
         plan(&fixture, &rename_to("a/b/")).await,
         Err(Error::Invalid(_))
-    ));
+    );
     for key in ["a/0001", "b/0001"] {
         let plan = plan(&fixture, &rename_to("b/")).await.unwrap();
         fixture.run(&[&format!("put {key} x")]);
@@ -306,7 +307,7 @@ async fn rename_and_its_undo_need_no_space_for_a_second_copy() {
     let before = export(&fixture, b"").await.unwrap();
     let copy = Operation::Copy(folder(), Destination::new(b"a/", b"b/"));
     let copy = plan(&fixture, &copy).await.unwrap();
-    assert!(matches!(copy.rejection(), Some(Error::OverQuota { .. })));
+    assert_matches!(copy.rejection(), Some(Error::OverQuota { .. }));
     let changes = fixture.complete(&rename_to("b/")).await;
     fixture.complete(&Operation::Undo(changes)).await;
     assert!(export(&fixture, b"").await.unwrap() == before);

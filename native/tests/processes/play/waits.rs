@@ -4,6 +4,7 @@ use super::supervisor::{Supervisor, pid};
 use crate::launcher::{wait_for_unread, wait_until_stopped};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use rustix::process::{Signal, kill_process};
+use std::assert_matches;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn write_without_response_is_unknown() {
@@ -54,7 +55,7 @@ async fn request_to_frozen_node_ends_early() {
         wait_until_stopped(stopped);
         let put = play.client().put("/v1/kv/a", "2").await;
         let reply = String::from_utf8_lossy(&put.body).into_owned();
-        assert!(matches!(put.status.as_u16(), 200 | 504), "{put:?}");
+        assert_matches!(put.status.as_u16(), 200 | 504, "{put:?}");
         if put.status == 504 && reply.contains("another leader") {
             break (leader, term);
         }

@@ -242,6 +242,7 @@ mod tests {
     use super::*;
     use crate::runner::{Outcome, Runner};
     use raftwerk_sim::ranges::ClusterError;
+    use std::assert_matches;
 
     #[test]
     fn a_violation_selects_its_group() {
@@ -274,8 +275,7 @@ mod tests {
             .find(|item| item.age == age)
             .unwrap()
             .item;
-        assert!(
-            matches!(item, SupervisorEvent::Processes { nodes, .. } if nodes[1].condition == NodeCondition::Crashed)
+        assert_matches!(item, SupervisorEvent::Processes { nodes, .. } if nodes[1].condition == NodeCondition::Crashed
         );
     }
 }

@@ -5,6 +5,7 @@ use raftwerk_core::trace::{Event, Kind, VoteRefusal};
 use raftwerk_lab::profiles::GROUP_PROFILES;
 use raftwerk_lab::trace_validation::{Machine, Rejection};
 use raftwerk_sim::{Action, Op, Setup, World};
+use std::assert_matches;
 
 /// Runs a new world for this many events, and returns its trace.
 pub fn trace(world: &mut World, events: u64) -> Vec<Event> {
@@ -171,7 +172,7 @@ fn restart_without_synced_entries_is_rejected() {
         let rejection = validate(&setup, &trace).expect_err("a synced entry was lost");
         assert_eq!(rejection.number, trace.len() - 1, "{rejection}");
         assert_eq!(rejection.event.node, NodeId(node));
-        assert!(matches!(rejection.event.kind, Kind::Booted { .. }));
+        assert_matches!(rejection.event.kind, Kind::Booted { .. });
         assert!(
             rejection.rule.text.contains("survives a crash"),
             "{rejection}"

@@ -4,6 +4,7 @@ use super::decision::Decision;
 use super::*;
 use raftwerk_sim::Recording;
 use raftwerk_sim::scenario::Trace;
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The questions of each rule. `RAFTWERK_QUESTIONS` sets their number.
@@ -263,11 +264,7 @@ fn seeds_vary_the_question_and_give_each_rule_both_outcomes() {
             prompts.insert(format!("{:?}", question.prompt()));
         }
         let counts = Vec::from_iter(prompts_by_outcome.values().map(BTreeSet::len));
-        assert!(
-            matches!(counts[..], [(5..), (5..)]),
-            "{}: {counts:?}",
-            ids[0]
-        );
+        assert_matches!(counts[..], [(5..), (5..)], "{}: {counts:?}", ids[0]);
     }
 }
 

@@ -172,6 +172,7 @@ mod tests {
     use super::*;
     use crate::model::entry::tests::running;
     use raftwerk_wire::view::NodeView;
+    use std::assert_matches;
 
     /// S1 is the leader, S2 a voter, S3 a learner and S4 a non-member.
     fn four_nodes() -> ClusterView {
@@ -248,8 +249,7 @@ mod tests {
             add_node(&view, Capabilities::SIMULATED)[0],
             Action::Intervene(SimAction::Join(5))
         );
-        assert!(
-            matches!(&add_node(&view, Capabilities::SIMULATED)[1], Action::Toast(text) if text.contains("S5"))
+        assert_matches!(&add_node(&view, Capabilities::SIMULATED)[1], Action::Toast(text) if text.contains("S5")
         );
     }
 }

@@ -5,6 +5,7 @@ use crate::model::headline::Headline;
 use crate::model::setup::default_setup;
 use raftwerk_sim::scenario::{Advance, Lesson};
 use raftwerk_sim::{Action as SimAction, History, Op, Setup};
+use std::assert_matches;
 
 /// A simulated run whose narration the tests read.
 struct Run(History);
@@ -531,8 +532,7 @@ fn a_step_that_repeats_its_row_is_marked() {
     let row = Run::of(default_setup()).rows().pop().unwrap();
     let repeats = row.steps.iter().filter(|step| row.is_repeated_by(step));
     let repeats = Vec::from_iter(repeats.map(|step| &step.text));
-    assert!(
-        matches!(repeats[..], [text] if text.starts_with("S5 wins term 1 with")),
+    assert_matches!(repeats[..], [text] if text.starts_with("S5 wins term 1 with"),
         "{row:#?}"
     );
 }

@@ -4,6 +4,7 @@ use raftwerk_kv::{
     Command, CommandResult, Compare, Keys, Operation, OperationResult, Put, Range, Relation,
     StoreError, Target, Transaction,
 };
+use std::assert_matches;
 
 use super::{delete, empty_store, equals, get, nested, put, single_key, store_with_a_b_c_d};
 use crate::{ExpectedItem, Log, bytes, item};
@@ -107,7 +108,7 @@ fn nested_comparisons_see_initial_state() {
     else {
         panic!("{results:?}");
     };
-    assert!(matches!(&results[..], [OperationResult::Range { found, .. }] if found.count == 1));
+    assert_matches!(&results[..], [OperationResult::Range { found, .. }] if found.count == 1);
 }
 
 /// A missing key compares as 0 in every numeric field, and fails every value comparison.

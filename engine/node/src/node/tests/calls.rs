@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_wire::ids::NodeId;
+use std::assert_matches;
 
 fn put() -> Call {
     let entry = raftwerk_kv::Request::from(Command::put("a", "1")).encode();
@@ -56,16 +57,16 @@ fn a_write_is_rejected_as_soon_as_newer_settings_are_committed() {
     cluster.run_until(|cluster| {
         cluster.nodes[leader][MAIN].applicable() > cluster.nodes[leader][MAIN].applied()
     });
-    assert!(matches!(
+    assert_matches!(
         cluster.put_with_settings(leader, 0),
         Err(AttemptError::StaleSettings)
-    ));
+    );
     cluster.delays_apply = false;
     cluster.next_result().unwrap();
-    assert!(matches!(
+    assert_matches!(
         cluster.put_with_settings(leader, 0),
         Err(AttemptError::StaleSettings)
-    ));
+    );
     assert!(cluster.put_with_settings(leader, 1).is_ok());
 }
 
@@ -200,10 +201,10 @@ fn a_paused_write_times_out_without_effect_or_resumes_early() {
     // End the pause. The put of the setup has revision 2, so the second put gets revision 3 only
     // if the put that timed out had no effect.
     cluster.nodes[leader].handle(cluster.now, Input::PauseWrites(Time(0)));
-    assert!(matches!(
+    assert_matches!(
         cluster.next_result(),
         Ok(CommandResult::Put { revision: 3, .. })
-    ));
+    );
 }
 
 /// A restarted replica rejects stale reads until it has caught up. With `falls_back`, the node uses

@@ -8,6 +8,7 @@ use raftwerk_core::ReadPath;
 use raftwerk_core::trace::Role;
 use raftwerk_kv::{Keys, LeaseStep, MigrationStep, Operation, Put, Transaction};
 use raftwerk_wire::access::PermissionType;
+use std::assert_matches;
 
 const LEASE: i64 = 7;
 
@@ -102,8 +103,7 @@ impl Cluster {
     fn assert_bob_is_rejected(&mut self, node: usize) {
         for (request, rejection) in guarded_requests() {
             self.begin_as_bob(node, request);
-            assert!(
-                matches!(self.next_result(), Err(AttemptError::Replied(reply)) if reply == rejection)
+            assert_matches!(self.next_result(), Err(AttemptError::Replied(reply)) if reply == rejection
             );
         }
     }
@@ -222,10 +222,7 @@ fn an_anonymous_write_is_rejected_once_authentication_is_enabled() {
     let mut call = Call::new(MAIN, write(Command::put("a", "1")), RetryWindow::Short);
     call.is_anonymous = true;
     cluster.call(cluster.leader(), call);
-    assert!(matches!(
-        cluster.next_result(),
-        Err(AttemptError::StaleSettings)
-    ));
+    assert_matches!(cluster.next_result(), Err(AttemptError::StaleSettings));
 }
 
 /// A write without a user waits for an election, which its own node wins. Meanwhile, the node may
@@ -275,10 +272,7 @@ fn a_leader_that_loads_a_snapshot_postpones_an_anonymous_write() {
     set_loading(&mut cluster, true);
     cluster.call(leader, call.clone());
     let result = cluster.next_result();
-    assert!(
-        matches!(result, Err(AttemptError::LoadingSnapshot)),
-        "{result:?}"
-    );
+    assert_matches!(result, Err(AttemptError::LoadingSnapshot));
 
     cluster.call(leader, call);
     cluster.step();

@@ -3,6 +3,7 @@
 use super::*;
 use crate::locks::{Waiter, revision_of};
 use raftwerk_wire::ids::{GroupId, ReplicaId};
+use std::assert_matches;
 
 impl Cluster {
     fn execute(&mut self, node_index: usize, command: Command) -> CommandResult {
@@ -57,19 +58,16 @@ impl Cluster {
 fn a_release_wakes_only_the_next_call() {
     let mut cluster = Cluster::new();
     // Call 1 holds the lock through node 0, and calls 2 and 3 wait at node 1.
-    assert!(matches!(cluster.lock(0, 1), LockStep::Granted { .. }));
+    assert_matches!(cluster.lock(0, 1), LockStep::Granted { .. });
     for number in [2, 3] {
-        assert!(matches!(cluster.lock(1, number), LockStep::Waiting { .. }));
+        assert_matches!(cluster.lock(1, number), LockStep::Waiting { .. });
     }
     cluster.execute(1, Command::put("other", "1"));
     assert!(cluster.lock_steps.is_empty());
     for number in [2, 3] {
         // The previous call releases the lock, which deletes its key.
         cluster.execute(0, Command::delete(format!("m/{}", number - 1)));
-        assert!(matches!(
-            cluster.serve_lock(1, number),
-            LockStep::Granted { .. }
-        ));
+        assert_matches!(cluster.serve_lock(1, number), LockStep::Granted { .. });
         cluster.nodes[1].leave_lock(number);
         assert!(cluster.nodes[1].lock_caller(number).is_none());
     }
@@ -110,7 +108,7 @@ fn cleanup_follows_migrated_key() {
     let to = "n".into();
     cluster.change_ranges(0, RangeChange::Add { name, from, to });
     // The migration has woken call 2, which wants to read its queue again. It gives up instead.
-    assert!(matches!(cluster.lock_steps[..], [(2, LockStep::Read(_))]));
+    assert_matches!(cluster.lock_steps[..], [(2, LockStep::Read(_))]);
     cluster.run_until(|cluster| cluster.nodes[0][GroupId(1)].store().keys() == 2);
     cluster.nodes[0].leave_lock(2);
     cluster.run_until(|cluster| cluster.nodes[0][GroupId(1)].store().get(b"m/2").is_none());

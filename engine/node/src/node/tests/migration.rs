@@ -3,6 +3,7 @@
 use super::*;
 use raftwerk_kv::{LeaseStep, Operation, Put, SharedLease, Transaction};
 use raftwerk_wire::ids::GroupId;
+use std::assert_matches;
 
 /// Adds range `r` (group 1), which takes all keys from `m` on out of `main`.
 fn add_range() -> RangeChange {
@@ -80,7 +81,7 @@ fn empty_range_starts_above_main_revision() {
     cluster.change_ranges(0, add_range());
     // `main` is at revision 3, so the first write to the new range (group 1) must be above that.
     let result = cluster.write_to(GroupId(1), Command::put("n", ""));
-    assert!(matches!(result, CommandResult::Put { revision: 4.., .. }));
+    assert_matches!(result, CommandResult::Put { revision: 4.., .. });
 }
 
 /// The migration leaves lease 7 (TTL 2 s) with one key in `main` and one in range 1. Renewals in

@@ -3,6 +3,7 @@
 use super::*;
 use crate::request::AdminRequest;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
+use std::assert_matches;
 
 /// A cluster with the ranges 1 and 2, which the first node leads. Range 1 has a write that cannot
 /// commit, and a write to range 2 waits for it.
@@ -61,10 +62,10 @@ fn transfer_does_not_overtake_batched_write() {
     let transfer = ReplicaRequest::Admin(AdminRequest::Transfer(None));
     node.enqueue(GroupId(2), transfer, Recipient::Discard);
     node.advance(cluster.now, &cluster.env);
-    assert!(matches!(
+    assert_matches!(
         node.next_work(GroupId(2)),
         Some(Work::Request(ReplicaRequest::Write(_)))
-    ));
+    );
     assert!(
         node.next_work(GroupId(1)).is_none(),
         "range 1 left the batch too"

@@ -5,6 +5,7 @@ use crate::admission::PeerSet;
 use crate::members::MembershipError;
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ids::NodeId;
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 #[test]
@@ -35,12 +36,12 @@ fn only_leader_validates_membership_change() {
     let remove =
         || ReplicaRequest::Admin(AdminRequest::Change(MemberChange::Remove { id: NodeId(1) }));
     let mut harness = Harness::new(ReplicaOptions::default());
-    assert!(matches!(
+    assert_matches!(
         harness.call(remove()),
         Some(Reply::Admin(AdminOutcome::Rejected(
             Refusal::NotLeader { .. }
         )))
-    ));
+    );
     harness.elect();
     let impossible = AdminOutcome::Invalid(MembershipError::LastVoter(NodeId(1)));
     assert_eq!(harness.call(remove()), Some(Reply::Admin(impossible)));

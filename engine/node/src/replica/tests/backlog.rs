@@ -3,6 +3,7 @@
 use super::*;
 use raftwerk_kv::LeaseCheckpoint;
 use raftwerk_wire::ids::ReplicaId;
+use std::assert_matches;
 
 const TRANSFER: ReplicaRequest = ReplicaRequest::Admin(AdminRequest::Transfer(Some(ReplicaId(1))));
 
@@ -78,10 +79,10 @@ fn a_transfer_waits_for_the_committed_entries() {
     let rejection = AdminOutcome::Rejected(Refusal::Transferring);
     assert_eq!(harness.serve(), Some(Reply::Admin(rejection)));
     assert!(is_applied(&harness.run()));
-    assert!(matches!(
+    assert_matches!(
         harness.run(),
         Some(Reply::Admin(AdminOutcome::Completed(_)))
-    ));
+    );
     assert_eq!(harness.ttls_logged_at(), Some(commit));
 }
 
@@ -107,10 +108,10 @@ fn a_transfer_waits_for_the_first_entry_of_the_term() {
         harness.replica.applied(),
         harness.replica.raft().view().commit()
     );
-    assert!(matches!(
+    assert_matches!(
         harness.call(TRANSFER),
         Some(Reply::Admin(AdminOutcome::Completed(_)))
-    ));
+    );
     harness.run();
     assert!(harness.ttls_logged_at().is_some());
 }
@@ -120,12 +121,12 @@ fn a_waiting_transfer_is_rejected_when_the_leader_steps_down() {
     let mut harness = Harness::with_backlog();
     harness.request(TRANSFER);
     harness.step_down();
-    assert!(matches!(
+    assert_matches!(
         harness.serve(),
         Some(Reply::Admin(AdminOutcome::Rejected(
             Refusal::NotLeader { .. }
         )))
-    ));
+    );
 }
 
 #[test]
@@ -144,10 +145,10 @@ fn a_stalled_store_delays_a_transfer_by_one_second() {
     harness.host.is_executing = true;
     assert_eq!(harness.call(TRANSFER), None);
     harness.now = harness.now + Span::millis(1_000);
-    assert!(matches!(
+    assert_matches!(
         harness.run(),
         Some(Reply::Admin(AdminOutcome::Completed(_)))
-    ));
+    );
 }
 
 /// The renewal arrives at second 9 of a 10-second TTL, but the store reaches it only at second 11.

@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_core::{AppendResult, Entry, HardState, Lane, Round, Standing};
+use std::assert_matches;
 
 const CONTACT_TIME: Span = Span::millis(2_500);
 
@@ -144,7 +145,7 @@ fn outdated_replica_reports_its_loss_and_recovers_with_its_log() {
     let Some(Output::Send(reply)) = harness.replica.poll() else {
         panic!("there is no reply");
     };
-    std::assert_matches!(
+    assert_matches!(
         reply.body,
         Body::AppendReply {
             result: AppendResult::Lacking { .. },
@@ -183,7 +184,7 @@ fn leader_that_learns_of_its_rollback_acknowledges_nothing_more() {
     harness.elected_at();
     assert!(is_applied(&harness.call(put())));
     harness.replica.on_peer_commit(Index(99));
-    std::assert_matches!(
+    assert_matches!(
         harness.call(put()),
         Some(Reply::Write(WriteOutcome::Rejected(_)))
     );

@@ -4,6 +4,7 @@ use super::*;
 use crate::request::AppliedWrite;
 use raftwerk_kv::CommandResult;
 use raftwerk_wire::ids::{GroupId, NodeId};
+use std::assert_matches;
 
 /// Neither a committed write nor a later read gets a reply until the write is applied. Their
 /// tickets (request numbers) continue after `last_ticket`.
@@ -76,12 +77,12 @@ fn full_disk_rejects_only_local_writes() {
         ..ReplicaOptions::default()
     });
     harness.host.full = true;
-    assert!(matches!(
+    assert_matches!(
         harness.call(put()),
         Some(Reply::Write(WriteOutcome::Rejected(
             Refusal::NotLeader { .. }
         )))
-    ));
+    );
     harness.elect();
     assert_eq!(
         harness.call(put()),

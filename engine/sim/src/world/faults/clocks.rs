@@ -67,6 +67,7 @@ fn draw_rate(rng: &mut Stream, drift: u32) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn clocks_start_with_a_rate_then_change() {
@@ -95,7 +96,7 @@ mod tests {
         // First, each node gets its initial rate at time zero. The next fault follows a pause.
         for node in 1..=3 {
             let (now, fault) = drawn[node as usize - 1].clone();
-            assert!(matches!(fault, Action::SetClockRate { node: id, .. } if id == node));
+            assert_matches!(fault, Action::SetClockRate { node: id, .. } if id == node);
             assert_eq!(now, 0);
         }
         let (first_change_at, _) = drawn[3];

@@ -5,6 +5,7 @@ use crate::dns::{NodeUrls, key_of};
 use ResponseCode::{NXDomain, NoError, Refused, ServFail};
 use hickory_proto::rr::Name;
 use raftwerk_kv::{Command, Request, Store};
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -237,10 +238,7 @@ async fn search_limit_is_reported_as_truncation() {
     let responder = records.responder();
     let lookup = responder.look_up(directory, &all, u16::MAX).await.unwrap();
     assert_eq!((lookup.answers.len(), lookup.is_truncated), (4_096, true));
-    assert!(matches!(
-        tcp(&records, "shop.test.").await,
-        (NoError, 1_001.., true)
-    ));
+    assert_matches!(tcp(&records, "shop.test.").await, (NoError, 1_001.., true));
     assert_eq!(
         tcp(&records, "canary.any.shop.test.").await,
         (NoError, 1, false)

@@ -258,6 +258,7 @@ mod tests {
     use super::*;
     use crate::limits::GATEWAY_BODY_BYTES;
     use futures_util::FutureExt;
+    use std::assert_matches;
     use tokio::task::unconstrained;
 
     #[tokio::test]
@@ -290,7 +291,7 @@ mod tests {
             frame(60_000, Data::Continue, /* is_final */ true),
         ];
         assert!(try_admit(&small[0]).is_none());
-        assert!(matches!(try_admit(&small.concat()), Some(Ok(None))));
+        assert_matches!(try_admit(&small.concat()), Some(Ok(None)));
         // Only a few large messages were admitted, so memory is left for other requests.
         assert_eq!(admitted.len(), GATEWAY_LARGE_SOCKETS);
         assert!(INBOUND.wait(GATEWAY_BODY_BYTES).now_or_never().is_some());

@@ -8,6 +8,7 @@ use raftwerk_disk::backup::{BackupError, BackupHeader, Reader, StoreBackup, bolt
 use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
 use raftwerk_node::access::{self, Access, Change, Password, ROOT};
 use raftwerk_wire::access::PermissionType;
+use std::assert_matches;
 use std::io::Cursor;
 
 /// The crypt(3) hash of the password `U*U`.
@@ -103,7 +104,7 @@ fn snapshot_round_trips_and_detects_corruption() {
         assert!(converted(&bytes[..length]).is_err(), "{length}");
     }
     bytes[database / 2] ^= 1;
-    assert!(matches!(converted(&bytes), Err(BackupError::Corrupt(_))));
+    assert_matches!(converted(&bytes), Err(BackupError::Corrupt(_)));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::*;
 use crate::backup::BackupError;
 use proptest::prelude::*;
+use std::assert_matches;
 use std::io::Cursor;
 
 const PAGE: usize = 512;
@@ -53,5 +54,5 @@ fn cyclic_branch_is_rejected() {
     // first element follows the page header, and has its child's page ID at offset 8.
     assert_eq!(bytes[branch + 8], BRANCH as u8);
     bytes.copy_within(branch..branch + 8, branch + HEADER + 8);
-    assert!(matches!(read(&bytes, "full"), Err(BackupError::Corrupt(_))));
+    assert_matches!(read(&bytes, "full"), Err(BackupError::Corrupt(_)));
 }

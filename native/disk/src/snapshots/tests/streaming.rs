@@ -5,6 +5,7 @@ use crate::progress::Progress;
 use crate::snapshots::decoder::Decoder;
 use crate::snapshots::writer::encode_header;
 use raftwerk_wire::snapshot::SnapshotHeader;
+use std::assert_matches;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -63,7 +64,7 @@ fn large_snapshot_is_durable_when_reported() {
     let harness = harness();
     let (meta, _, store) = large_snapshot();
     harness.snapshots.take(snapshot(TERM, 40).0, store.clone());
-    assert!(matches!(harness.report(), SnapshotEvent::Taken(taken, _) if *taken == meta));
+    assert_matches!(harness.report(), SnapshotEvent::Taken(taken, _) if *taken == meta);
     let dir = snapshot_dir(&harness.files.crash(Crash::Lose));
     let loaded = dir.load(&active_name(meta.last), &Store::new()).unwrap();
     assert!(loaded == Ok((meta, store)));
@@ -78,14 +79,13 @@ fn snapshot_leaves_half_the_reserve_free() {
         let needed = RESERVE_BYTES / 2 + store.encode().len() as u64;
         harness.files.set_space(Some(needed - 1));
         harness.snapshots.take(meta.clone(), store.clone());
-        assert!(
-            matches!(harness.report(), SnapshotEvent::Failed(err) if err.to_string().contains("not enough space"))
+        assert_matches!(harness.report(), SnapshotEvent::Failed(err) if err.to_string().contains("not enough space")
         );
         assert_eq!(harness.files.used(), 0);
         let calls = harness.files.calls();
         harness.files.set_space(Some(needed));
         harness.snapshots.take(meta, store);
-        assert!(matches!(harness.report(), SnapshotEvent::Taken(..)));
+        assert_matches!(harness.report(), SnapshotEvent::Taken(..));
         calls
     };
     let mut store = Store::new();
@@ -141,7 +141,7 @@ fn decoding_restarts_only_when_the_store_is_replaced() {
         let (older, older_state) = snapshot(1, 9);
         if is_installed {
             harness.exchange(TERM, &older, 0, &older_state);
-            assert!(matches!(harness.report(), SnapshotEvent::Staged { .. }));
+            assert_matches!(harness.report(), SnapshotEvent::Staged { .. });
             offsets.try_iter().for_each(drop);
         }
         let (meta, state, store) = large_snapshot();
@@ -169,7 +169,7 @@ fn corrupt_prefix_from_an_earlier_leader_is_discarded() {
         harness.exchange(TERM + 1, &meta, half, &state[half..]),
         Ack::Partial(0)
     );
-    assert!(matches!(harness.report(), SnapshotEvent::Warning(_)));
+    assert_matches!(harness.report(), SnapshotEvent::Warning(_));
     assert_eq!(harness.files.used(), 0);
     harness.exchange(TERM + 1, &meta, 0, &state);
     assert_staged(&harness, &store);

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::wal::RESERVE;
+use std::assert_matches;
 
 const RESERVE_SIZE: u64 = 4_000;
 
@@ -47,10 +48,7 @@ fn d7_full_disk_uses_reserve_then_closes_wal() {
             );
             let is_freed = !files.names().unwrap().contains(&RESERVE.to_string());
             assert!(is_freed, "the reserve should have been freed");
-            assert!(matches!(
-                append(&mut wal, &writes[..1]),
-                Err(WalError::Closed)
-            ));
+            assert_matches!(append(&mut wal, &writes[..1]), Err(WalError::Closed));
             drop(wal);
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(free_bytes + 7)] {
                 let after = files.crash(mode);
@@ -135,8 +133,5 @@ fn d2_failed_sync_is_not_retried_with_reserve() {
     files.fail_after(1);
     assert!(append(&mut wal, &script(3)).is_err());
     assert!(files.names().unwrap().contains(&RESERVE.to_string()));
-    assert!(matches!(
-        append(&mut wal, &script(1)),
-        Err(WalError::Closed)
-    ));
+    assert_matches!(append(&mut wal, &script(1)), Err(WalError::Closed));
 }

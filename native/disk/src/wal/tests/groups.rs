@@ -5,6 +5,7 @@ use crate::wal::Groups;
 use raftwerk_core::rng::Rng;
 use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::record::{Header, Replica};
+use std::assert_matches;
 
 /// One batch, written with a single fsync.
 #[derive(Clone)]
@@ -311,10 +312,10 @@ fn d3_lost_vote_prevents_startup() {
         offset += header.record_bytes();
     }
     files.set_bytes(&name, bytes.clone());
-    assert!(matches!(
+    assert_matches!(
         recover_groups(&files, ONE_FILE),
         Err(WalError::Unrecoverable { .. })
-    ));
+    );
     assert_eq!(files.bytes(&name), bytes, "nothing was changed");
 }
 

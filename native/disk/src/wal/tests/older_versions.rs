@@ -6,6 +6,7 @@ use crate::wal::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use crate::wal::segment_name;
 use raftwerk_core::Suspicion;
 use raftwerk_wire::record::{self, Header, RecordKind};
+use std::assert_matches;
 
 fn written(writes: &[Write]) -> MemFiles {
     crate::wal::older_versions::records::fixture(OWNER, writes)
@@ -154,7 +155,7 @@ fn d3_suspect_file_is_used_unless_corrupt_or_foreign() {
     // During a repair nothing else is written, so the file's term cannot be behind the log's.
     assert!(open_with_suspect_file(&suspect_record(5, NOT_TRUNCATED).encode()).is_ok());
     let foreign = open_with_suspect_file(&suspect_record(4, NOT_TRUNCATED).encode());
-    assert!(matches!(foreign, Err(WalError::ForeignSuspectFile { .. })));
+    assert_matches!(foreign, Err(WalError::ForeignSuspectFile { .. }));
     // If the file is unreadable, the end of the lost range is unknown.
     let unknown = open_with_suspect_file(b"damaged").unwrap();
     assert_eq!((unknown.to, unknown.since), (None, Term(5)));

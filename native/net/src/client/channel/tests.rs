@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use raftwerk_wire::peer_url::PeerUrl;
+use std::assert_matches;
 use std::future::pending;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -132,7 +133,7 @@ async fn error_follows_earlier_responses() {
     echo(&mut call).await;
     let not_found = Code::NotFound.with_static("missing");
     let next = call.responses.next().await;
-    assert!(matches!(next, Err(CallError::Status(status)) if status == not_found));
+    assert_matches!(next, Err(CallError::Status(status)) if status == not_found);
 }
 
 #[tokio::test]
@@ -171,8 +172,5 @@ async fn streams_to_frozen_node_fail() {
     let mut call = fixture.open("/echo").await.unwrap();
     echo(&mut call).await;
     fixture.state.send_replace(State::Frozen);
-    assert!(matches!(
-        call.responses.next().await,
-        Err(CallError::Unknown(_))
-    ));
+    assert_matches!(call.responses.next().await, Err(CallError::Unknown(_)));
 }

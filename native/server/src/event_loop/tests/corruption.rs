@@ -4,6 +4,7 @@ use super::harness::{start, start_with, view};
 use super::*;
 use raftwerk_core::Payload;
 use raftwerk_kv::Command;
+use std::assert_matches;
 
 /// An encoded command with one bit flipped.
 fn corrupt_command() -> Payload {
@@ -20,7 +21,7 @@ fn corrupt_write_is_rejected() {
     let wait_for_outcome = harness.propose(corrupt_command());
     assert_eq!(wait_for_outcome(), WriteOutcome::Corrupt);
     // The write never reached the log, and the node keeps working.
-    assert!(matches!(harness.put("3"), WriteOutcome::Applied { .. }));
+    assert_matches!(harness.put("3"), WriteOutcome::Applied { .. });
     let after = view(&harness);
     // The log holds the initial membership, the leader's no-op and two puts.
     assert_eq!(after.commit, 4);
@@ -51,6 +52,6 @@ fn entry_in_newer_format_stops_the_node() {
     let error = start_with(Some(command))
         .end()
         .expect_err("the node must stop");
-    assert!(matches!(error, NodeError::Newer(_)), "{error}");
+    assert_matches!(error, NodeError::Newer(_), "{error}");
     assert!(error.to_string().contains("request format 9"), "{error}");
 }

@@ -8,6 +8,7 @@ use raftwerk_disk::snapshots::boot::{self, Lookup};
 use raftwerk_disk::wal::{MAIN, Sizes, Wal};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::record::{FORMAT, FileIdentity};
+use std::assert_matches;
 
 /// A node with a full disk rejects client writes, serves reads and takes a snapshot. It accepts
 /// writes again once there is space.
@@ -18,7 +19,7 @@ fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
     harness
         .inbox
         .push_event(PriorityEvent::Disk(DiskReport::LowSpace(true)));
-    assert!(matches!(harness.put("2"), WriteOutcome::NoSpace));
+    assert_matches!(harness.put("2"), WriteOutcome::NoSpace);
     // Reads still work. The empty store had revision 1, and only the first put has added one.
     assert_eq!(harness.get().revision, 2);
     let deadline = std::time::Instant::now() + Duration::from_secs(20);
@@ -29,7 +30,7 @@ fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
     harness
         .inbox
         .push_event(PriorityEvent::Disk(DiskReport::LowSpace(false)));
-    assert!(matches!(harness.put("3"), WriteOutcome::Applied { .. }));
+    assert_matches!(harness.put("3"), WriteOutcome::Applied { .. });
     harness.inbox.push_event(PriorityEvent::Stop);
     harness.end().expect("a clean shutdown");
 }
@@ -43,12 +44,10 @@ fn disk_failure_stops_the_node() {
     assert_eq!(progress.written(), progress.synced());
     // The next file operation fails with the message "the test wants this call to fail".
     harness.files.fail_after(0);
-    assert!(matches!(harness.put("2"), WriteOutcome::Unknown));
+    assert_matches!(harness.put("2"), WriteOutcome::Unknown);
     assert!(progress.written() > progress.synced());
     let end = harness.end();
-    assert!(
-        matches!(&end, Err(NodeError::Disk(reason)) if reason.contains("wants this call")),
-        "{end:?}"
+    assert_matches!(&end, Err(NodeError::Disk(reason)) if reason.contains("wants this call")
     );
 }
 
@@ -57,10 +56,10 @@ fn disk_failure_stops_the_node() {
 fn restart_from_snapshot_restores_the_store() {
     let harness = start();
     for value in 0..200 {
-        assert!(matches!(
+        assert_matches!(
             harness.put(&value.to_string()),
             WriteOutcome::Applied { .. }
-        ));
+        );
     }
     let before = view(&harness);
     // The snapshot is written in the background.

@@ -4,6 +4,7 @@ use super::harness::Harness;
 use super::*;
 use crate::limits::KEYS_PER_ITERATION;
 use raftwerk_kv::{Command, Keys, Operation, Put, Range, Transaction};
+use std::assert_matches;
 
 const BATCH_KEYS: u64 = 128;
 
@@ -93,8 +94,7 @@ fn large_commands_execute_once_and_in_order() {
         count: BATCH_KEYS * batches + 1,
         previous: Vec::new(),
     };
-    assert!(
-        matches!(&results[1], CommandResult::Transaction { results, .. } if *results == [deleted])
+    assert_matches!(&results[1], CommandResult::Transaction { results, .. } if *results == [deleted]
     );
     assert_eq!(
         results[2],

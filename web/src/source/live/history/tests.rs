@@ -11,6 +11,7 @@ use raftwerk_core::trace::{Cause, Event, Kind, Role};
 use raftwerk_core::{NodeId, Span, Term, Time};
 use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::view::{EntryView, NodeCondition, NodeView};
+use std::assert_matches;
 
 const SECOND: u64 = 1_000_000;
 
@@ -231,22 +232,19 @@ fn cursor_seeks_by_event_and_time() {
         Some(SECOND),
         "the history starts here"
     );
-    assert!(matches!(
+    assert_matches!(
         navigate(Action::Back),
         (SeekOutcome::Failed(_), Some(SECOND))
-    ));
+    );
     let third_event = aggregator.events(now)[2].step;
     assert_eq!(navigate(Action::Seek(third_event)).1, Some(4 * SECOND));
     let before_history = 99;
-    assert!(matches!(
+    assert_matches!(
         navigate(Action::Seek(before_history)).0,
         SeekOutcome::Failed(_)
-    ));
+    );
     assert_eq!(navigate(Action::SeekTime(7 * SECOND)).1, Some(7 * SECOND));
-    assert!(matches!(
-        navigate(Action::Forward).0,
-        SeekOutcome::Failed(_)
-    ));
+    assert_matches!(navigate(Action::Forward).0, SeekOutcome::Failed(_));
     // Seeking past `now` returns to the present, where the cursor has no time of its own.
     assert_eq!(
         navigate(Action::SeekTime(11 * SECOND)),

@@ -16,6 +16,7 @@ use raftwerk_sim::{Action, History, Op, Purpose, Setup, Stream};
 use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::observe::{Chaos, Report, ReportKind};
 use raftwerk_wire::view::ClusterView;
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 const TICK: u64 = 200_000;
@@ -347,10 +348,7 @@ impl Page {
                     term: node.term
                 }
             ),
-            None => assert!(matches!(
-                state.status(),
-                Status::NoMajority | Status::NoMajorityHere
-            )),
+            None => assert_matches!(state.status(), Status::NoMajority | Status::NoMajorityHere),
         }
     }
 

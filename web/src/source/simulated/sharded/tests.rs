@@ -4,6 +4,7 @@ use super::*;
 use crate::source::ranges::changes::{merge_with_neighbor, split};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::MAIN_GROUP;
+use std::assert_matches;
 
 fn wait(driver: &mut Driver<Sharded>, ticks: u64) {
     (0..ticks).for_each(|_| assert!(driver.forward()));
@@ -104,8 +105,7 @@ fn the_feed_reports_a_background_write_to_the_users_key_once() {
         .iter()
         .filter(|line| line.text.contains("also writes"));
     let reports = Vec::from_iter(reports.map(|line| &line.text));
-    assert!(
-        matches!(reports[..], [text] if text.contains("pen")),
+    assert_matches!(reports[..], [text] if text.contains("pen"),
         "{reports:?}"
     );
 }

@@ -5,6 +5,7 @@ use crate::encoding::bytes;
 use crate::service::browse::pattern::folded;
 use proptest::prelude::*;
 use raftwerk_kv::{Command, Request};
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 fn apply(store: &mut Store, command: Command) {
@@ -217,8 +218,7 @@ fn versions_span_deletions_back_to_compaction() {
     // `k` is listed as deleted, with its last value.
     let deleted = |store: &Store, keys| page(store, &[keys], &listing(Show::Deleted, "")).items;
     let gone = &deleted(&store, Keys::all())[..];
-    assert!(
-        matches!(gone, [entry] if entry.deleted == Some(11) && entry.value.as_deref() == Some("c"))
+    assert_matches!(gone, [entry] if entry.deleted == Some(11) && entry.value.as_deref() == Some("c")
     );
     assert_eq!(deleted(&store, Keys::prefix(b"o")), []);
 
