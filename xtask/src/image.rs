@@ -52,7 +52,7 @@ pub fn build(workspace: &Workspace, binary: &Path, tag: &str) -> Result<()> {
 /// The paths of a binary's shared libraries and dynamic loader.
 fn libraries(workspace: &Workspace, binary: &Path) -> Vec<String> {
     let ldd_output = workspace.command("ldd").arg(binary).output();
-    let ldd_output = ldd_output.map(|output| output.stdout).unwrap_or_default();
+    let ldd_output = ldd_output.map_or_default(|output| output.stdout);
     let ldd_output = String::from_utf8_lossy(&ldd_output);
     let paths = ldd_output
         .split_whitespace()

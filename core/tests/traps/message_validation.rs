@@ -165,8 +165,7 @@ fn e20_stale_term_has_no_effect() {
                     membership: cluster
                         .view(S1)
                         .membership()
-                        .map(|membership| membership.id)
-                        .unwrap_or_default(),
+                        .map_or_default(|membership| membership.id),
                 }),
                 _ => None,
             };

@@ -43,7 +43,7 @@ pub fn record(run: &FailedRun) -> ClusterRecording {
         _ => format!("The cluster after step {skipped}"),
     };
     // The first caption quotes the input and output of the last step that is not shown.
-    let first = earlier.last().map(narrate::caption).unwrap_or_default();
+    let first = earlier.last().map_or_default(narrate::caption);
     let mut captions = vec![Caption { age, text, ..first }];
     for step in steps {
         age -= STEP_INTERVAL;

@@ -33,7 +33,7 @@ pub async fn send(
         client.with_session(id, sequence)
     });
     let path = format!("/v1/kv/{key}{query}");
-    let body = value.map(|value| value.to_string()).unwrap_or_default();
+    let body = value.map_or_default(|value| value.to_string());
     let response = match client.try_send(method, &path, &body).await {
         Ok(response) => response,
         Err(ClientError::NotSent(_)) => return Err(Outcome::NotExecuted),

@@ -79,10 +79,7 @@ impl App {
     fn caption(&self) -> String {
         // The Ranges view has no notes.
         if self.router.shows_ranges {
-            let newest = self
-                .latest_narration()
-                .map(|(text, _)| text)
-                .unwrap_or_default();
+            let newest = self.latest_narration().map_or_default(|(text, _)| text);
             return self.lesson_view().map_or(newest, |lesson| lesson.text);
         }
         let driver = &self.shared.borrow().driver;

@@ -186,11 +186,7 @@ impl Feed {
                 || self.paused_at == Some(step.position)
                 || row.position == step.position && is_fresh
         });
-        self.focus = Rc::new(
-            newest
-                .map(|(_, step)| step.focus.clone())
-                .unwrap_or_default(),
-        );
+        self.focus = Rc::new(newest.map_or_default(|(_, step)| step.focus.clone()));
         let screen = if shared.shows_ranges {
             self.ranges_headline = ranges::situation(&shared.sharded().scene(), true);
             Screen::of_text(self.ranges_headline.clone().into(), &self.lines)

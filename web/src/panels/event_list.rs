@@ -75,7 +75,7 @@ pub fn Events(props: &PanelProps) -> Html {
             <div class="head">
                 <label>{ t!("events.node") }{ " " }
                     <Dropdown id="events-node" options={props.node_options(t!("events.all"))} on_change={on_node_change}
-                        current={node_filter.map(|id| id.to_string()).unwrap_or_default()} />
+                        current={node_filter.map_or_default(|id| id.to_string())} />
                 </label>
                 <label class="check">
                     <input type="checkbox" id="events-routine" checked={*show_routine} onchange={on_routine_change} />

@@ -258,7 +258,7 @@ fn selectors(props: &PanelProps, selected: &Selectors) -> Html {
         </label>
         <label class="c2">{ t!("kv.node") }
             <Dropdown id="kv-node" options={props.node_options(t!("kv.leader"))} on_change={on_node_change} title={t!("kv.node-hint")}
-                current={selected.node(&props.view).map(|id| id.to_string()).unwrap_or_default()} />
+                current={selected.node(&props.view).map_or_default(|id| id.to_string())} />
         </label>
         <label class="c2" hidden={op != "get"}>{ t!("kv.read") }
             <Dropdown id="kv-read" options={read_modes} current={selected.read_mode.name()} on_change={on_mode_change}

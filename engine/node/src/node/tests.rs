@@ -253,10 +253,7 @@ impl Cluster {
             ReplicaStep::Create(_) => {}
             ReplicaStep::Start(id) => {
                 let entries = range.initial_entries(id);
-                let term = entries
-                    .last()
-                    .map(|entry| entry.id.term)
-                    .unwrap_or_default();
+                let term = entries.last().map_or_default(|entry| entry.id.term);
                 let durable = Durable {
                     hard_state: HardState { term, vote: None },
                     entries,

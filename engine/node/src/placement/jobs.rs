@@ -208,10 +208,9 @@ impl Placement {
         if let Some(new) = new_range {
             new.span = Some(match change {
                 // `main` has no entry in the map. It gets the default span, which is all keys.
-                RangeChange::Split { name, .. } => map
-                    .named(name)
-                    .map(|range| map.span_of(range))
-                    .unwrap_or_default(),
+                RangeChange::Split { name, .. } => {
+                    map.named(name).map_or_default(|range| map.span_of(range))
+                }
                 _ => [new.from.clone(), new.to.clone()],
             });
         }

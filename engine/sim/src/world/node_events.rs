@@ -65,6 +65,6 @@ impl NodeEvents {
     }
 
     pub fn take(&mut self) -> Vec<(u64, NodeEvent, Store)> {
-        self.0.as_mut().map(std::mem::take).unwrap_or_default()
+        self.0.as_mut().map_or_default(std::mem::take)
     }
 }

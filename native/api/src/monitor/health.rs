@@ -74,7 +74,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     status.memory_full = main.node.is_memory_full();
     status.insecure_warning = main.node.exposure_warning();
     let tls = main.node.peers.client.certificates();
-    status.expiring = tls.map(Tls::expiring).unwrap_or_default();
+    status.expiring = tls.map_or_default(Tls::expiring);
     status.leaderless_ranges = leaderless_ranges(&main.node);
     status.range_advice = range_advice(&main.node);
     status.used_ids = main.node.peers.roster.used_ids().0;

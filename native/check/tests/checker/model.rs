@@ -254,9 +254,7 @@ impl Handler<'_> {
             sender_state: saved,
             snapshot,
             ..
-        } = saved
-            .map(|line| self.load_payload(line))
-            .unwrap_or_default();
+        } = saved.map_or_default(|line| self.load_payload(line));
         // Restore the saved state. Some quirks (bugs or legal variants) restore it differently.
         let state = Rc::new(State {
             role: Role::Follower,

@@ -56,7 +56,7 @@ pub fn add(mut error: Error, words: &[OsString]) -> Error {
     let rejected = error
         .get(ContextKind::InvalidSubcommand)
         .or(error.get(ContextKind::InvalidArg));
-    let rejected = rejected.map(ToString::to_string).unwrap_or_default();
+    let rejected = rejected.map_or_default(ToString::to_string);
     let subcommand = words
         .get(1)
         .and_then(|word| word.to_str())

@@ -110,7 +110,7 @@ fn name(flag: &Arg) -> &str {
 
 /// Extracts the `[default: ...]` value from a flag's help text.
 fn default_of(flag: &Arg) -> String {
-    let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+    let help = flag.get_help().map_or_default(ToString::to_string);
     let named = help
         .split_once("[default: ")
         .and_then(|(_, rest)| rest.split_once(']'));
@@ -201,7 +201,7 @@ impl Settings {
     /// If a usage error names flags that the config file has set, adds their lines.
     pub fn locate(&self, mut error: clap::Error) -> clap::Error {
         let named = [ContextKind::InvalidArg, ContextKind::PriorArg]
-            .map(|kind| error.get(kind).map(ToString::to_string).unwrap_or_default());
+            .map(|kind| error.get(kind).map_or_default(ToString::to_string));
         let flags = named
             .iter()
             .flat_map(|usage| usage.split([' ', ',']))

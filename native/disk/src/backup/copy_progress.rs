@@ -30,7 +30,7 @@ impl CopyProgress {
         let last = chunk_at(copied.saturating_sub(1)).and_then(|mut chunk| chunk.items.pop());
         CopyProgress {
             migration: migration.id,
-            last_key: last.map(|item| item.key.to_vec()).unwrap_or_default(),
+            last_key: last.map_or_default(|item| item.key.to_vec()),
             is_complete: copied >= migration.keys,
         }
     }

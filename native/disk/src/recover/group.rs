@@ -51,7 +51,7 @@ impl GroupState {
         let dir = SnapshotDir::new(files, group_cluster_id(cluster, group));
         let (meta, mut store) = load_newest_snapshot(&dir, log, &mut lost)?;
         let snapshot_last = meta.as_ref().map_or(LogId::ORIGIN, |meta| meta.last);
-        let mut membership = meta.map(|meta| meta.membership).unwrap_or_default();
+        let mut membership = meta.map_or_default(|meta| meta.membership);
         let mut last = snapshot_last;
         let mut settings = Settings::of(&store);
         for entry in entries_after(log, snapshot_last, &mut lost) {

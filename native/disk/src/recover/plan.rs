@@ -447,6 +447,6 @@ pub fn complete_keys(map: &RangeMap, group: GroupId, last_finished: u64) -> Vec<
         .filter(|migration| migration.id > last_finished);
     subtract(
         &owned_keys(map, group),
-        &incoming.map(KeyMigration::intervals).unwrap_or_default(),
+        &incoming.map_or_default(KeyMigration::intervals),
     )
 }

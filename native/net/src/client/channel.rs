@@ -227,7 +227,7 @@ impl Requests {
 
     /// Closes the request stream, optionally with a last message.
     pub fn finish(mut self, last: Option<&[u8]>) {
-        let data = last.map(with_prefix).unwrap_or_default();
+        let data = last.map_or_default(with_prefix);
         let end_of_stream = true;
         let _ = self.0.send_data(data, end_of_stream);
     }

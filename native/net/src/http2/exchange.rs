@@ -154,7 +154,7 @@ impl HttpBody for Incoming {
 
     fn size_hint(&self) -> SizeHint {
         let exact = |remaining| SizeHint::with_exact(remaining as u64);
-        self.remaining.map(exact).unwrap_or_default()
+        self.remaining.map_or_default(exact)
     }
 }
 

@@ -186,9 +186,7 @@ impl Iteration<'_> {
             // `Forgot` means that a peer has reported that this node lost its data. Keep the
             // process running, so that it can tell clients and operators why it is excluded.
             let not_admitted = self.peers.records.not_admitted();
-            let not_admitted = not_admitted
-                .map(|reason| reason.to_string())
-                .unwrap_or_default();
+            let not_admitted = not_admitted.map_or_default(|reason| reason.to_string());
             error!("{not_admitted}");
             return;
         }

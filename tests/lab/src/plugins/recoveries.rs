@@ -144,9 +144,7 @@ impl RangeState {
             // Expect the planned keys, unless the range's bounds or its incoming migration have
             // changed since the planning.
             let planned = self.planned.as_ref().filter(|planned| planned.fits(map));
-            let items = planned
-                .map(|planned| planned.items.clone())
-                .unwrap_or_default();
+            let items = planned.map_or_default(|planned| planned.items.clone());
             cx.expected.recover(cluster, group, items);
             cx.recovered.push(group);
             let migration = map.migration.as_ref();

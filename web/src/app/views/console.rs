@@ -187,7 +187,7 @@ impl App {
 
     /// The Metrics tab: health, charts and, if faults are enabled, the failover test.
     fn metrics_page(&self) -> Html {
-        let status = self.live().as_ref().map(Live::status).unwrap_or_default();
+        let status = self.live().as_ref().map_or_default(Live::status);
         let dispatch = &self.callbacks.dispatch;
         let past = self.is_past();
         let cached = self.cached_metrics();

@@ -165,9 +165,7 @@ impl Truth {
             .group()
             .raft(node)
             .and_then(|raft| raft.view().membership());
-        membership
-            .map(|known| known.members.clone())
-            .unwrap_or_default()
+        membership.map_or_default(|known| known.members.clone())
     }
 
     pub fn is_open(&self, a: u64, b: u64) -> bool {

@@ -33,9 +33,7 @@ impl Facts {
         let next = from_nodes
             .chain(from_clients)
             .min_by_key(|(due, id, ..)| (*due, *id));
-        let message = next
-            .map(|(.., content)| content.clone())
-            .unwrap_or_default();
+        let message = next.map_or_default(|(.., content)| content.clone());
         Facts {
             you: your_node(&view).clone(),
             message_id: next.map(|(_, id, ..)| id),

@@ -117,10 +117,7 @@ fn entry_text(entry: Option<&EntryView>) -> String {
 fn rows(decision: Decision, facts: &Facts) -> Vec<Row> {
     use Decision::*;
     let Facts { you, message, .. } = facts;
-    let their_term = facts
-        .sender
-        .map(|_| message.term.to_string())
-        .unwrap_or_default();
+    let their_term = facts.sender.map_or_default(|_| message.term.to_string());
     let term = row("term", &their_term, you.term);
     let disk_term = row("term", &their_term, you.disk.term);
     let vote = vote_row(you.vote, you.term);

@@ -42,7 +42,7 @@ pub fn SignIn(props: &SignInProps) -> Html {
             event.prevent_default();
             let [user, password] = fields.each_ref().map(|field| {
                 let input = field.cast::<HtmlInputElement>();
-                input.map(|input| input.value()).unwrap_or_default()
+                input.map_or_default(|input| input.value())
             });
             step.set(Step::Waiting);
             let step = step.clone();

@@ -89,7 +89,7 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
                 None => address,
             },
             text(node.version.clone()),
-            text(lag(newest, card).map(grouped).unwrap_or_default()),
+            text(lag(newest, card).map_or_default(grouped)),
             bytes(node.disk_used),
             bytes(node.disk_free),
             bytes(node.memory),

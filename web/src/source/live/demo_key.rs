@@ -58,7 +58,7 @@ impl DemoKeyCheck {
 
     /// Checks a key once each time that it appears on the stage.
     pub fn poll(&mut self, key: Option<String>, live: Option<&Live>) {
-        let present = || live.map(Live::present).unwrap_or_default();
+        let present = || live.map_or_default(Live::present);
         if let Some(key) = self.start_check(key, present, real_now()) {
             let state = self.state.clone();
             wasm_bindgen_futures::spawn_local(async move {

@@ -15,7 +15,7 @@ pub struct Decision {
 impl Decision {
     pub fn new(reason: Option<&Reason>, stored: &str) -> Decision {
         Decision {
-            clauses: reason.map(Reason::clauses).unwrap_or_default().to_vec(),
+            clauses: reason.map_or_default(Reason::clauses).to_vec(),
             stored: stored.to_string(),
         }
     }

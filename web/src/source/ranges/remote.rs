@@ -240,7 +240,7 @@ impl Remote {
         } = &mut *self.responses.borrow_mut();
         // When another range is shown, rebuild its mapping from all stored responses.
         if replicas.range() != range.as_deref() {
-            *replicas = range.as_deref().map(Replicas::of).unwrap_or_default();
+            *replicas = range.as_deref().map_or_default(Replicas::of);
             history
                 .iter()
                 .for_each(|(_, view)| replicas.record_map(&view.map));

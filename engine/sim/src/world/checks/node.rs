@@ -33,7 +33,7 @@ impl NodeSummary {
             commit: view.commit().0,
             applied: view.applied().0,
             last: view.last(),
-            snapshot: view.snapshot().map(|meta| meta.last).unwrap_or_default(),
+            snapshot: view.snapshot().map_or_default(|meta| meta.last),
         }
     }
 }
@@ -334,7 +334,7 @@ impl Checks {
             .view()
             .membership()
             .map(|membership| &membership.members);
-        let quorum = members.map(Quorum::of).unwrap_or_default();
+        let quorum = members.map_or_default(Quorum::of);
         let stayed_leader =
             before.role == Role::Leader && after.role == Role::Leader && before.term == after.term;
         if stayed_leader && commit_term != Some(after.term) {

@@ -323,10 +323,7 @@ fn initial_log(range: &KeyRange, id: ReplicaId) -> Durable {
     }
     let entries = range.initial_entries(id);
     // As in the server, currentTerm starts at the last entry's term, which it must not be below.
-    let term = entries
-        .last()
-        .map(|entry| entry.id.term)
-        .unwrap_or_default();
+    let term = entries.last().map_or_default(|entry| entry.id.term);
     Durable {
         hard_state: HardState { term, vote: None },
         entries,

@@ -103,7 +103,7 @@ impl<'a> GroupView<'a> {
         let page = newest
             .and_then(NodeRef::store)
             .map(|store| store.range(b"", None, limit));
-        let items = page.map(|page| page.items).unwrap_or_default();
+        let items = page.map_or_default(|page| page.items);
         let text = |item: &raftwerk_kv::KeyValue| String::from_utf8_lossy(&item.key).into_owned();
         items.iter().map(text).collect()
     }

@@ -115,7 +115,7 @@ fn keys(backup: &StoreBackup) -> Entries {
     let store = backup.store();
     let newest = store.changes_after(store.revision() - 1, /* limit */ usize::MAX);
     // If the newest revision is already compacted, its deletions are no longer known.
-    let newest = newest.map(|changes| changes.items).unwrap_or_default();
+    let newest = newest.map_or_default(|changes| changes.items);
     let mut changes = Vec::from_iter(backup.items().map(Change::Put));
     changes.extend(
         newest

@@ -106,7 +106,7 @@ impl GroupHandle {
         let pending = &mut submission.pending;
         pending.query = query;
         pending.memory = memory;
-        pending.envelope = envelope.as_ref().map(Arc::downgrade).unwrap_or_default();
+        pending.envelope = envelope.as_ref().map_or_default(Arc::downgrade);
         async move {
             // The event loop has only a weak reference to the envelope, so dropping this future
             // stops any forwarding.

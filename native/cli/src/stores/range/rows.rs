@@ -66,7 +66,7 @@ fn range_row(view: &RangesView, range: &KeyRange, metrics: Option<&RangeMetrics>
         )
     });
     let [leader, revision, keys] = state.unwrap_or_default();
-    let [size, writes, reads] = metrics.map(load_cells).unwrap_or_default();
+    let [size, writes, reads] = metrics.map_or_default(load_cells);
     let interval = format!("{}..{}", range.from.escape_debug(), range.to.escape_debug());
     let [name, interval, nodes] = [
         range.name.clone(),

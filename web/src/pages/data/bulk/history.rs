@@ -77,7 +77,7 @@ impl History {
             return;
         }
         let earlier = self.0.pop_if(|_| task.has_written);
-        let mut entry = earlier.map(Rc::unwrap_or_clone).unwrap_or_default();
+        let mut entry = earlier.map_or_default(Rc::unwrap_or_clone);
         entry.title = task.title_with_destination();
         entry.origin = task.origin();
         entry.bytes += changes.iter().map(size).sum::<usize>();

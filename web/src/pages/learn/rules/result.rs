@@ -14,7 +14,7 @@ use yew::prelude::*;
 pub fn opening_diff(lesson: &LessonView) -> Html {
     let file = scenario_for(&lesson.id).filter(|file| file.id == lesson.id);
     let file = file.filter(|_| lesson.is_on_branch && lesson.caption_number.0 == 1);
-    file.map(|file| source(&file)).unwrap_or_default()
+    file.map_or_default(|file| source(&file))
 }
 
 /// The checks' verdict on this run, shown once it has finished.

@@ -153,7 +153,7 @@ mod tests {
         let mut five_seconds = |millis| {
             let probes = [None, None, None, None, Some(Duration::from_millis(millis))];
             let [.., last] = probes.map(|probe| slowness.sample_disk((0, Duration::ZERO), probe));
-            last.map(|problem| problem.message).unwrap_or_default()
+            last.map_or_default(|problem| problem.message)
         };
         let slow = "its fsyncs take about 2 s";
         let messages = [2_010, 2_020, 2_010, 2_300, 1, 1, 1].map(&mut five_seconds);
