@@ -89,7 +89,7 @@ pub enum LeaseIdError {
 /// The text is not decimal, or it is zero-padded to 16 digits and names another lease in etcdctl.
 pub fn parse_id(text: &str) -> Result<i64, LeaseIdError> {
     let is_padded = text.len() == 16 && text.starts_with('0');
-    let hexadecimal = i64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16).ok();
+    let hexadecimal = i64::from_str_radix(text.trim_prefix("0x"), 16).ok();
     match text.parse() {
         Ok(id) if !is_padded || hexadecimal == Some(id) => Ok(id),
         _ => Err(hexadecimal.map_or(LeaseIdError::Invalid, LeaseIdError::Hexadecimal)),

@@ -52,7 +52,7 @@ impl PeerUrl {
         let Some((scheme @ ("http" | "https"), rest)) = text.split_once("://") else {
             return Err(UrlError::InvalidScheme(text.into()));
         };
-        let authority = rest.strip_suffix('/').unwrap_or(rest);
+        let authority = rest.trim_suffix('/');
         let Some((host, port)) = authority.rsplit_once(':') else {
             return Err(UrlError::MissingPort(text.into()));
         };

@@ -168,7 +168,7 @@ fn one_of<T: Clone + Send + Sync + 'static>(
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {
-    let number = text.strip_suffix('s').unwrap_or(text).parse().ok();
+    let number = text.trim_suffix('s').parse().ok();
     let duration = number.and_then(|number| Duration::try_from_secs_f64(number).ok());
     duration.ok_or("expected a number of seconds, such as 10 or 0.5")
 }

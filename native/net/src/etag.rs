@@ -5,6 +5,6 @@
 pub fn matches_tag(list: &str, tag: &str) -> bool {
     list.split(',').any(|candidate| {
         let candidate = candidate.trim();
-        candidate == "*" || candidate.strip_prefix("W/").unwrap_or(candidate) == tag
+        candidate == "*" || candidate.trim_prefix("W/") == tag
     })
 }

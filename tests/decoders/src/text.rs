@@ -142,7 +142,7 @@ pub fn query(bytes: &[u8]) -> bool {
     // The proxy of `raftwerk play` takes the `node` parameter, which selects a node, out of the
     // query and forwards the rest. Taking it again must find nothing.
     if let Ok((node, rest)) = with_memory_limit(bytes, MAX_URL_EXPANSION, |_| take_node(text)) {
-        let reparsed = take_node(rest.strip_prefix('?').unwrap_or(&rest)).ok();
+        let reparsed = take_node(rest.trim_prefix('?')).ok();
         assert_eq!(
             reparsed,
             Some((None, rest.clone())),

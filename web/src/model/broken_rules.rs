@@ -23,7 +23,7 @@ pub fn all() -> Vec<Arc<ScenarioFile>> {
 /// The scenario in which a Raft rule is disabled. [`WITHOUT_MUTANT_SUFFIX`] in `id` is ignored.
 #[must_use]
 pub fn scenario_for(id: &str) -> Option<Arc<ScenarioFile>> {
-    let rule = id.strip_suffix(WITHOUT_MUTANT_SUFFIX).unwrap_or(id);
+    let rule = id.trim_suffix(WITHOUT_MUTANT_SUFFIX);
     ALL.iter().find(|file| file.id == rule).cloned()
 }
 

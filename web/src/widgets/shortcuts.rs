@@ -260,7 +260,7 @@ pub fn key_label(name: &str) -> String {
 /// disabled, because speech input and stray key presses trigger them.
 #[must_use]
 pub fn is_character_key(name: &str) -> bool {
-    let name = name.strip_prefix("Shift+").unwrap_or(name);
+    let name = name.trim_prefix("Shift+");
     name.chars().count() == 1
 }
 

@@ -16,7 +16,7 @@ pub fn check(workspace: &Workspace) -> Result<Vec<String>> {
     grep.args("grep --no-color --no-column --line-number --ignore-case".split(' '));
     for (word, _) in rejected_words(LIST) {
         // Without a final "y", the pattern also matches a plural in "ies".
-        grep.args(["-e", word.strip_suffix('y').unwrap_or(word)]);
+        grep.args(["-e", word.trim_suffix('y')]);
     }
     let output = grep
         .args(["--", "*.rs", ":!*/generated/*"])

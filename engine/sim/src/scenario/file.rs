@@ -288,7 +288,7 @@ impl ScenarioFile {
             )]
         })?;
         let mut errors = Vec::new();
-        if name.strip_suffix(".json").unwrap_or(name) != file.id {
+        if name.trim_suffix(".json") != file.id {
             errors.push(format!(
                 "{name}: its id is {:?}; name the file after it",
                 file.id

@@ -84,7 +84,7 @@ pub struct RegisterFlags {
 }
 
 fn parse_dns_name(text: &str) -> anyhow::Result<String> {
-    let text = text.strip_suffix('.').unwrap_or(text);
+    let text = text.trim_suffix('.');
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
             && !label.starts_with('-')

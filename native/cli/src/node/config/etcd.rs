@@ -38,7 +38,7 @@ struct RawSetting {
 
 /// Strips the `experimental-` prefix, which `table` omits.
 fn canonical_name(name: &str) -> &str {
-    name.strip_prefix("experimental-").unwrap_or(name)
+    name.trim_prefix("experimental-")
 }
 
 /// Go accepts `-flag` as well as `--flag`.

@@ -38,7 +38,7 @@ pub fn select_node(program: Command, flags: &mut ClientFlags, pid: u32) -> Resul
 /// Resolves a NUL-terminated command line against this process's environment, which a container's
 /// health check shares with its node. Without a `node` subcommand, all settings are defaults.
 fn node_settings(program: Command, command_line: &[u8]) -> Result<Settings> {
-    let command_line = command_line.strip_suffix(b"\0").unwrap_or(command_line);
+    let command_line = command_line.trim_suffix(b"\0");
     let words = command_line.split(|byte| *byte == 0).map(OsStr::from_bytes);
     // An init process, as with `docker run --init`, puts its own arguments first.
     let node_args = words.skip_while(|word| *word != "node");
