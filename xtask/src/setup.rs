@@ -375,7 +375,7 @@ fn install_conda_package(
 fn try_output(workspace: &Workspace, words: &[&str]) -> Option<String> {
     let output = workspace.command(words[0]).args(&words[1..]).output();
     let output = output.ok().filter(|output| output.status.success())?;
-    Some(String::from_utf8_lossy(&output.stdout).into_owned())
+    Some(String::from_utf8_lossy_owned(output.stdout))
 }
 
 fn has_word(text: &str, wanted: &str) -> bool {

@@ -305,10 +305,7 @@ fn run<'a>(cluster: &Cluster, args: impl IntoIterator<Item = &'a str>) -> (Obser
         status: output.status.code().unwrap(),
         names: fields(&output.stdout),
     };
-    (
-        observed,
-        String::from_utf8_lossy(&output.stdout).into_owned(),
-    )
+    (observed, String::from_utf8_lossy_owned(output.stdout))
 }
 
 /// Lists the entries of a released contract that are now missing or have a different status.

@@ -22,7 +22,7 @@ fn raftwerk(args: &[&str]) -> Output {
 fn run_captured(args: &[&str]) -> (i32, String) {
     let output = raftwerk(args);
     let text = [output.stdout, output.stderr].concat();
-    let text = String::from_utf8_lossy(&text).into_owned();
+    let text = String::from_utf8_lossy_owned(text);
     (output.status.code().unwrap(), text)
 }
 

@@ -105,7 +105,7 @@ mod tests {
         .unwrap();
         let mut response = Vec::new();
         stream.read_to_end(&mut response).unwrap();
-        String::from_utf8_lossy(&response).into_owned()
+        String::from_utf8_lossy_owned(response)
     }
 
     #[test]

@@ -333,6 +333,6 @@ async fn fetch(
     // would then treat two different values as equal.
     let body = JsFuture::from(response.array_buffer()?).await?;
     let body = js_sys::Uint8Array::new(&body).to_vec();
-    reply.body = String::from_utf8_lossy(&body).into_owned();
+    reply.body = String::from_utf8_lossy_owned(body);
     Ok(reply)
 }

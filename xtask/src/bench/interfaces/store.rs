@@ -170,7 +170,7 @@ pub fn output(client: &mut Command) -> Result<String> {
         "`{}` failed: {errors}",
         command_line(client)
     );
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    Ok(String::from_utf8_lossy_owned(output.stdout))
 }
 
 /// Checks that a response contains `text` exactly `count` times.
