@@ -38,7 +38,7 @@ pub struct Ambiguity {
 
 impl Ambiguity {
     pub(crate) fn doubles_slash(&self) -> bool {
-        let doubled = |key: &[u8]| key.windows(2).filter(|pair| *pair == b"//").count();
+        let doubled = |key: &[u8]| key.array_windows().filter(|pair| *pair == b"//").count();
         doubled(&self.literal_key) > doubled(&self.key)
     }
 }

@@ -147,9 +147,7 @@ impl Deletions {
         // The old intervals between two kept boundaries are merged. A merged interval no longer
         // tells which key was deleted when, so it gets the latest of their revisions as an upper
         // bound.
-        let merged = kept.windows(2).map(|pair| {
-            let first = pair[0];
-            let end = pair[1];
+        let merged = kept.array_windows().map(|&[first, end]| {
             let deletion = match &deletions[first..end] {
                 [only] => **only,
                 several => {

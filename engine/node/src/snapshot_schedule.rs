@@ -145,7 +145,7 @@ mod tests {
                 }
             }
             taken.sort_unstable();
-            let gap = taken.windows(2).map(|pair| pair[1] - pair[0]).min();
+            let gap = taken.array_windows().map(|[one, next]| next - one).min();
             // After rounding, a member's slice of the log has about `entries / (4 * members)`
             // entries or more. Snapshots are taken in the first quarter of a slice, so they are
             // more than half a slice apart.

@@ -64,7 +64,11 @@ fn events_are_the_same_after_seek_and_replay() {
     play(&mut history, 3_000);
     let recent = history.recent_events(200);
     assert_eq!(recent.len(), 200);
-    assert!(recent.windows(2).all(|pair| pair[0].id + 1 == pair[1].id));
+    assert!(
+        recent
+            .array_windows()
+            .all(|[one, next]| one.id + 1 == next.id)
+    );
     history.seek(1_500);
     let middle = history.recent_events(50);
     assert!(middle.iter().all(|event| event.step <= 1_500));
@@ -206,7 +210,11 @@ fn timeline_covers_run_and_is_bounded() {
             lane.spans.last().map(|span| span.to),
             Some(timeline.end_time)
         );
-        assert!(lane.spans.windows(2).all(|pair| pair[0].to == pair[1].from));
+        assert!(
+            lane.spans
+                .array_windows()
+                .all(|[one, next]| one.to == next.from)
+        );
     }
     assert!(timeline.marks.len() <= raftwerk_sim::MAX_MARKS);
     assert!(timeline.marks.is_sorted_by_key(|mark| mark.time));

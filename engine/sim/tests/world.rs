@@ -68,7 +68,7 @@ fn same_seed_gives_same_run() {
         let hashes = state_hashes(seed, 2_000);
         assert_eq!(hashes, state_hashes(seed, 2_000));
         assert_ne!(hashes, state_hashes(seed + 1, 2_000));
-        assert!(hashes.windows(2).all(|pair| pair[0] != pair[1]));
+        assert!(hashes.array_windows().all(|[one, next]| one != next));
     }
 }
 

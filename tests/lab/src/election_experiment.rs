@@ -261,7 +261,7 @@ fn make_logs_differ(world: &mut World) {
     drain_messages(world);
     let last = |node| world.main().raft(node).map(|raft| raft.view().last());
     let lengths: Vec<_> = (2..=world.main().setup().nodes).map(last).collect();
-    let is_increasing = lengths.windows(2).all(|pair| pair[0] < pair[1]);
+    let is_increasing = lengths.array_windows().all(|[one, next]| one < next);
     assert!(
         is_increasing,
         "each log must be longer than the previous one: {lengths:?}"

@@ -371,7 +371,7 @@ impl Store {
             let changes = pending.changes[first..].iter();
             let mut keys = Vec::from_iter(changes.map(|change| pending.key(change)));
             keys.sort_unstable();
-            if keys.windows(2).any(|pair| pair[0] == pair[1]) {
+            if keys.array_windows().any(|[one, next]| one == next) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
         }

@@ -46,8 +46,8 @@ async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -
         "remove" => format!("remove {}", random_range?),
         "merge" => {
             // Pick two adjacent ranges, and merge them in a random direction.
-            let pairs = map.ranges.windows(2);
-            let pairs = Vec::from_iter(pairs.filter(|pair| pair[0].to == pair[1].from));
+            let pairs = map.ranges.array_windows();
+            let pairs = Vec::from_iter(pairs.filter(|[one, next]| one.to == next.from));
             let pair = caller.pick(&pairs)?;
             let side = caller.worker.random.below(2) as usize;
             format!("merge {} {}", pair[side].name, pair[1 - side].name)
@@ -78,9 +78,9 @@ async fn start_migration(caller: &mut Caller, map: &RangeMap, name: &str, new: &
         json!({"do": "remove", "name": name}),
     ];
     // If another range starts where this one ends, merging it into this one is also possible.
-    let pairs = map.ranges.windows(2);
-    for pair in pairs.filter(|pair| pair[0].to == pair[1].from && pair[0].name == name) {
-        changes.push(json!({"do": "merge", "name": pair[1].name, "into": name}));
+    let pairs = map.ranges.array_windows();
+    for [_, next] in pairs.filter(|[one, next]| one.to == next.from && one.name == name) {
+        changes.push(json!({"do": "merge", "name": next.name, "into": name}));
     }
     let change = caller.pick(&changes).unwrap().to_string();
     caller.retry(Method::POST, "/v1/ranges", &[], &change).await;

@@ -153,7 +153,7 @@ async fn stepping_back_and_forward_restores_each_state() -> Result<()> {
         states.push((at - step, hash(&browser).await?));
     }
     ensure!(
-        states.windows(2).any(|pair| pair[0].1 != pair[1].1),
+        states.array_windows().any(|[one, next]| one.1 != next.1),
         "all states have the same hash"
     );
     for (event, expected_hash) in states.iter().rev().skip(1) {

@@ -33,8 +33,8 @@ impl Geometry {
 
     /// The x coordinates of the dividers, the vertical lines between islands, from left to right.
     pub fn dividers(&self) -> impl Iterator<Item = f64> {
-        let pairs = self.islands.windows(2);
-        pairs.map(|pair| (pair[0].1.x + pair[0].1.width).midpoint(pair[1].1.x))
+        let pairs = self.islands.array_windows();
+        pairs.map(|[(_, left), (_, right)]| (left.x + left.width).midpoint(right.x))
     }
 
     /// The x coordinates of the nearest dividers to the left and right of a node, or else of the

@@ -60,9 +60,7 @@ fn middle_of(store: &Store, keys: Keys) -> Option<String> {
     let total = items.iter().map(size).sum::<usize>();
     let mut lower_half: usize = 0;
     // Score each possible split key by how unequal the two halves would be.
-    let bounds = items.windows(2).filter_map(|pair| {
-        let before = &pair[0];
-        let after = &pair[1];
+    let bounds = items.array_windows().filter_map(|[before, after]| {
         lower_half += size(before);
         let upper_half = total - lower_half;
         // Range bounds must be short UTF-8 strings, so use a valid prefix of the key. That prefix

@@ -85,9 +85,9 @@ fn skipped_event<'a>(steps: impl Iterator<Item = &'a RecordedStep>) -> Option<i6
         ReportKind::Event(view) => Some((step, view.id)),
         _ => None,
     }));
-    events.windows(2).find_map(|pair| {
-        let (before, id) = pair[0];
-        let (after, next_id) = pair[1];
-        (before.boot == after.boot && next_id.saturating_sub(id) > 1).then_some(before.time)
-    })
+    events
+        .array_windows()
+        .find_map(|&[(before, id), (after, next_id)]| {
+            (before.boot == after.boot && next_id.saturating_sub(id) > 1).then_some(before.time)
+        })
 }
