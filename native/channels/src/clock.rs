@@ -7,10 +7,10 @@
 use raftwerk_core::Time;
 use rustix::time::{ClockId, clock_gettime};
 
-#[cfg(target_os = "linux")]
-const CLOCK: ClockId = ClockId::Boottime;
-#[cfg(not(target_os = "linux"))]
-const CLOCK: ClockId = ClockId::Monotonic;
+const CLOCK: ClockId = cfg_select! {
+    target_os = "linux" => ClockId::Boottime,
+    _ => ClockId::Monotonic,
+};
 
 /// The current time.
 #[must_use]

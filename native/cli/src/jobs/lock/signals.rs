@@ -133,14 +133,11 @@ fn encode(number: c_int, source: Source) -> u8 {
     (number - 1) as u8 | source as u8
 }
 
-#[cfg(target_os = "linux")]
 fn is_from_kernel(info: &siginfo_t) -> bool {
-    info.si_code == libc::SI_KERNEL
-}
-
-#[cfg(not(target_os = "linux"))]
-fn is_from_kernel(info: &siginfo_t) -> bool {
-    info.si_pid == 0
+    cfg_select! {
+        target_os = "linux" => info.si_code == libc::SI_KERNEL,
+        _ => info.si_pid == 0,
+    }
 }
 
 fn signal(number: c_int) -> Signal {
