@@ -80,13 +80,13 @@ impl Search<'_> {
         bounds.push(&end);
         let (first, last) = self.revisions.clone().into_inner();
         let mut filters = Vec::new();
-        for (index, interval) in bounds.windows(2).enumerate() {
+        for (index, [from, to]) in bounds.array_windows().enumerate() {
             let own = self.own.get(index).map_or(last + 1, |(_, own)| *own);
             for (min, max) in [(first, own.saturating_sub(1)), (own + 1, last)] {
                 if min <= max {
                     filters.push(json!({"request_range": {
-                        "key": encode(interval[0]),
-                        "range_end": encode(interval[1]),
+                        "key": encode(from),
+                        "range_end": encode(to),
                         "revision": last,
                         "min_mod_revision": min,
                         "max_mod_revision": max,

@@ -188,8 +188,8 @@ fn swiped(path: &[Point], geometry: &Geometry) -> Option<Vec<u64>> {
     let to = path.last()?;
     let dx = to.x - from.x;
     let dy = to.y - from.y;
-    let step = |pair: &[Point]| (pair[1].x - pair[0].x).hypot(pair[1].y - pair[0].y);
-    let traced_length: f64 = path.windows(2).map(step).sum();
+    let step = |[one, next]: &[Point; 2]| (next.x - one.x).hypot(next.y - one.y);
+    let traced_length: f64 = path.array_windows().map(step).sum();
     let slots = geometry.slots.iter();
     // The sign of the cross product gives the side of the stroke that a node is on.
     let side = slots.filter(|Slot { at, .. }| dx * (at.y - from.y) < dy * (at.x - from.x));

@@ -150,8 +150,8 @@ fn busy_node_stays_in_budget_and_keeps_recent_elections() {
         .collect();
     states.extend(history.recent_states.items.iter().map(|record| record.at));
     assert!(states[0] <= now - HISTORY_WINDOW + 2 * MAX_STATE_INTERVAL);
-    let has_gap = |pair: &[u64]| pair[1] - pair[0] > MAX_STATE_INTERVAL + STATE_INTERVAL;
-    assert!(!states.windows(2).any(has_gap), "{states:?}");
+    let has_gap = |[one, next]: &[u64; 2]| next - one > MAX_STATE_INTERVAL + STATE_INTERVAL;
+    assert!(!states.array_windows().any(has_gap), "{states:?}");
 }
 
 #[test]
