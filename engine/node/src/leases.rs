@@ -342,8 +342,9 @@ impl LeaseDeadlines {
             self.grant_indexes.insert(lease, last.index.0);
             self.renewed.insert(lease);
         }
-        self.tracking = leases.next().map(|_| tracking);
-        self.tracking.is_none()
+        let is_complete = leases.next().is_none();
+        self.tracking = if is_complete { None } else { Some(tracking) };
+        is_complete
     }
 
     /// Forgets the leases that an applied command has removed from the store.

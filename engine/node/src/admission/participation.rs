@@ -229,7 +229,10 @@ impl Admission {
     ) -> bool {
         // A reporter that does not lead may be left over from an earlier cluster. Trust it only if
         // this node has just started with an empty log.
-        (reporter_is_leader || self.is_new(now)) && self.reporters.insert(reporter)
+        if !reporter_is_leader && !self.is_new(now) {
+            return false;
+        }
+        self.reporters.insert(reporter)
     }
 
     /// Whether this run began with an empty log.

@@ -158,16 +158,20 @@ impl Rivals {
         let proven = if theirs.cluster == ours.cluster {
             self.verdicts.adopt(&theirs.verdicts);
             // Whether to yield to a successor is each member's own decision.
-            let reported = theirs.verdicts.yielded_to.clone();
-            reported
-                .filter(|rival| !rival.is_successor && is_well_formed(&rival.cluster, &rival.url))
+            match &theirs.verdicts.yielded_to {
+                Some(rival) if rival.is_successor => None,
+                Some(rival) if is_well_formed(&rival.cluster, &rival.url) => Some(rival.clone()),
+                _ => None,
+            }
         } else {
             self.on_other_cluster(now, meeting, origin, tenure)
         };
-        let Some(rival) = proven.filter(|rival| !self.verdicts.tolerated.contains(&rival.cluster))
-        else {
+        let Some(rival) = proven else {
             return;
         };
+        if self.verdicts.tolerated.contains(&rival.cluster) {
+            return;
+        }
         let is_deliberate = || !origin.flags.rejoins() || ours.has_moved || (tenure.is_restored)();
         if rival.is_successor || !is_deliberate() {
             self.verdicts.yielded_to = Some(rival);

@@ -174,7 +174,12 @@ pub async fn run(
     let log = Arc::clone(&call.group.node.audit);
     let remote = call.remote.clone();
     let bytes = request.clone();
-    let open = move || Some(log.open(&caller, &*remote?, describe(&log, bytes)?));
+    let open = move || {
+        let remote = remote?;
+        let actions = describe(&log, bytes)?;
+        Some(log.open(&caller, &remote, actions))
+    };
+    // Describing a request decodes it, which must not block this thread if it is large.
     let mut entry = decoding::decode(request.len(), open).await?;
     if let Some(entry) = entry.as_ref().filter(|_| call.names_range()) {
         entry.set_range(&call.head.range);

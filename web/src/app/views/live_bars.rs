@@ -222,9 +222,10 @@ impl App {
             let member = metrics.info.members.iter().find(|member| member.id == *id);
             label.address =
                 member.and_then(|member| Some(member.url.split_once("://")?.1.to_string()));
-            if let Some(((_, long), micros)) = label.status.as_mut().zip(live.restarts_in(*id, now))
+            if let Some((_, description)) = &mut label.status
+                && let Some(micros) = live.restarts_in(*id, now)
             {
-                *long = match micros / 1_000_000 {
+                *description = match micros / 1_000_000 {
                     0 => t!("change.restarting").to_string(),
                     seconds => t!("change.restarts_in", seconds),
                 };

@@ -13,24 +13,30 @@ pub struct Summary<'a> {
     pub message: String,
 }
 
-/// Summarizes `problems` in their order. `list` names nodes, as in "nodes 1 and 2".
+/// Summarizes `problems` in their order. `name_nodes` names nodes, as in "nodes 1 and 2".
 #[must_use]
 pub fn summarize<'a>(
     problems: &'a [HealthProblem],
-    list: &dyn Fn(&[NodeId]) -> String,
+    name_nodes: &dyn Fn(&[NodeId]) -> String,
 ) -> Vec<Summary<'a>> {
     let mut groups: Vec<Vec<&HealthProblem>> = Vec::new();
     for problem in problems {
-        match groups.iter_mut().find(|group| is_equal(group[0], problem)) {
+        match groups
+            .iter_mut()
+            .find(|group| belong_together(group[0], problem))
+        {
             Some(group) => group.push(problem),
             None => groups.push(vec![problem]),
         }
     }
-    groups.iter().map(|group| merge(group, list)).collect()
+    groups
+        .iter()
+        .map(|group| merge(group, name_nodes))
+        .collect()
 }
 
 /// Measurements rarely agree, so warnings that have one are compared by kind.
-fn is_equal(a: &HealthProblem, b: &HealthProblem) -> bool {
+fn belong_together(a: &HealthProblem, b: &HealthProblem) -> bool {
     let is_node_warning =
         |problem: &HealthProblem| problem.severity == Severity::Warning && problem.node.is_some();
     is_node_warning(a)
@@ -39,18 +45,18 @@ fn is_equal(a: &HealthProblem, b: &HealthProblem) -> bool {
         && (a.message == b.message || a.latency_ms.is_some() && b.latency_ms.is_some())
 }
 
-fn merge<'a>(group: &[&'a HealthProblem], list: &dyn Fn(&[NodeId]) -> String) -> Summary<'a> {
+fn merge<'a>(group: &[&'a HealthProblem], name_nodes: &dyn Fn(&[NodeId]) -> String) -> Summary<'a> {
     let problem = group[0];
     let cause = problem.cause.as_ref();
-    let message = cause.and_then(|cause| cause.describe(&|node| list(&[node])));
+    let message = cause.and_then(|cause| cause.describe(&|node| name_nodes(&[node])));
     Summary {
         problem,
-        message: message.unwrap_or_else(|| describe_nodes(group, list)),
+        message: message.unwrap_or_else(|| describe_nodes(group, name_nodes)),
     }
 }
 
 /// Names the nodes that have these equal problems, and then what is wrong with them.
-fn describe_nodes(group: &[&HealthProblem], list: &dyn Fn(&[NodeId]) -> String) -> String {
+fn describe_nodes(group: &[&HealthProblem], name_nodes: &dyn Fn(&[NodeId]) -> String) -> String {
     let HealthProblem {
         kind,
         message,
@@ -63,7 +69,7 @@ fn describe_nodes(group: &[&HealthProblem], list: &dyn Fn(&[NodeId]) -> String) 
     if nodes.is_empty() || kind == super::WRITES_FAILING {
         return message.clone();
     }
-    let subject = list(&nodes);
+    let subject = name_nodes(&nodes);
     let latencies = group.iter().filter_map(|other| other.latency_ms);
     let latency = latencies.clone().min().zip(latencies.max());
     match latency.map(|(min, max)| describe_latency(min, max)) {
@@ -74,8 +80,11 @@ fn describe_nodes(group: &[&HealthProblem], list: &dyn Fn(&[NodeId]) -> String) 
             };
             match nodes.iter().position(is_in_every_link) {
                 Some(index) => {
-                    let hub = list(&[nodes.remove(index)]);
-                    format!("{hub}: its round trips to {} take {latency}", list(&nodes))
+                    let hub = name_nodes(&[nodes.remove(index)]);
+                    format!(
+                        "{hub}: its round trips to {} take {latency}",
+                        name_nodes(&nodes)
+                    )
                 }
                 None => format!("{subject}: the slow round trips between them take {latency}"),
             }
