@@ -27,7 +27,7 @@ use tracing_subscriber::registry::Registry;
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct LogOptions {
     /// Minimum severity to log. Audit lines are always logged.
-    #[arg(long, value_name = "LEVEL", default_value = "info")]
+    #[arg(long, value_name = "LEVEL", default_value = "info", ignore_case = true)]
     log_level: LogLevel,
     /// Log format: plain text, or one JSON object per line.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
@@ -37,8 +37,9 @@ pub struct LogOptions {
 // The aliases are the values that only etcd has.
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum LogLevel {
-    #[value(aliases = ["panic", "fatal"])]
+    #[value(aliases = ["dpanic", "panic", "fatal"])]
     Error,
+    #[value(alias = "warning")]
     Warn,
     #[default]
     #[value(alias = "debug")]

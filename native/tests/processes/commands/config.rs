@@ -70,7 +70,7 @@ fn config_file_errors_are_explained() {
             "ca.pem cannot be used",
         ),
         (b"quota-bytes = '2 apples'", "such as 64MiB"),
-        (b"log-level = 'INFO'", "one of error, warn, info"),
+        (b"log-level = 'loud'", "one of error, warn, info"),
         (b"bootstrap = true\njoin = ':1'", "node.toml, line 2"),
         (b"name: a", "use --config-file"),
         (b"id = -1", "not valid for id"),

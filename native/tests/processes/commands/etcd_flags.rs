@@ -159,7 +159,7 @@ fn etcd_config_file_precedence() {
     // As in etcd, `--config-file` disables etcd's other flags and its variables, so `etcd-listen`
     // keeps its default. Raftwerk's own flags, such as `--quota-bytes`, override the file.
     let variables = [("ETCD_LISTEN_CLIENT_URLS", "http://0.0.0.0:2379")];
-    let file = "data-dir: d\nsnapshot-count: 30\nquota-backend-bytes: 3\nlog-level: debug\n\
+    let file = "data-dir: d\nsnapshot-count: 30\nquota-backend-bytes: 3\nlog-level: DEBUG\n\
                 experimental-snapshot-catch-up-entries: 7";
     let line = "--config-file etcd.yml --snapshot-count 10 --quota-bytes 1GB";
     let (effective, warnings) = config(line, &variables, file);
