@@ -56,7 +56,7 @@ pub enum ConnectError {
     #[error("the DNS lookup for {0} is still in progress")]
     LookupTimeout(String),
     /// The lookup of this host failed.
-    #[error("cannot resolve {0}: {1}")]
+    #[error("cannot resolve {0}: {1}{hint}", hint = lookup_hint(.0, cfg!(target_env = "musl")))]
     Lookup(String, Arc<io::Error>),
     /// Every address failed. Holds the last error.
     #[error("{0}")]
@@ -64,6 +64,23 @@ pub enum ConnectError {
     /// No address accepted the connection in time.
     #[error("connection timed out")]
     Timeout,
+}
+
+/// musl does not load the host's name services, so `ping` can find a name that it cannot.
+fn lookup_hint(host: &str, is_static: bool) -> &'static str {
+    let name = host.trim_suffix('.').to_ascii_lowercase();
+    if is_static && name.ends_with(".local") {
+        ". This static binary does not use mDNS: give an address, or add the name to /etc/hosts"
+    } else {
+        ""
+    }
+}
+
+#[test]
+fn only_the_static_binary_explains_a_local_name() {
+    assert!(lookup_hint("Pi2.local.", true).contains("mDNS"));
+    assert_eq!(lookup_hint("pi2.local", false), "");
+    assert_eq!(lookup_hint("pi2.localdomain", true), "");
 }
 
 /// The timeouts for opening a connection.
