@@ -7,7 +7,7 @@ type Group = (&'static str, &'static str);
 
 #[rustfmt::skip]
 const COMMANDS: [Group; 7] = [
-    ("RUN A CLUSTER", "play check node config"),
+    ("RUN A CLUSTER", "play node config"),
     ("KEYS", "put get del list txn watch export import"),
     ("COORDINATION", "lease lock elect register"),
     ("MONITORING", "status health alarm record"),
