@@ -113,21 +113,25 @@ pub async fn compact(endpoints: &Endpoints, revision: Option<u64>) -> Result<Out
         let incomplete = |failure: Failure| {
             Failure::outcome_unknown(format!("the compaction is incomplete: {}", failure.detail))
         };
-        for range in fetch_ranges(endpoints)
-            .await
-            .map_err(incomplete)?
-            .map
-            .ranges
-        {
+        let view = fetch_ranges(endpoints).await.map_err(incomplete)?;
+        let mut missed = Vec::new();
+        for range in view.map.ranges {
             let range = range.name;
             if compaction.ranges.iter().all(|done| done.range != range) {
                 let result = request(&with_range(endpoints, &range)?, Method::POST, &path).await;
-                let Compaction {
-                    compacted: revision,
-                    ..
-                } = result.map_err(incomplete)?;
-                compaction.ranges.push(RangeRevision { range, revision });
+                match result {
+                    Ok(Compaction {
+                        compacted: revision,
+                        ..
+                    }) => compaction.ranges.push(RangeRevision { range, revision }),
+                    Err(failure) => missed.push(format!("range {range}: {}", failure.detail)),
+                }
             }
+        }
+        if !missed.is_empty() {
+            let missed = missed.join("\n");
+            let detail = format!("the compaction is incomplete. It has missed:\n{missed}");
+            return Err(Failure::outcome_unknown(detail));
         }
     }
     let mut text = format!("compacted to revision {}", compaction.compacted);
