@@ -233,7 +233,12 @@ pub(crate) fn parse(text: &str) -> Result<i64, ApiError> {
 /// have the lease. The request is not repeated there, because a chosen ID can name unrelated leases.
 async fn missing_lease(groups: &GroupRouter, call: &HttpCall, lease: i64) -> ApiError {
     if call.names_range() {
-        return unknown_lease();
+        if groups.node.settings().ranges.ranges.is_empty() {
+            return unknown_lease();
+        }
+        let message = "the selected range has no such lease. If it had, the lease expired or was \
+                       revoked, and its keys were deleted";
+        return ApiError::new(ErrorKind::UnknownLease, message);
     }
     let names = match groups.latest_names().await {
         Ok(names) if names == [MAIN] => return unknown_lease(),

@@ -30,9 +30,12 @@ pub(crate) fn rejected(error: StoreError) -> ApiError {
             );
             ApiError::new(ErrorKind::WrongRange, message)
         }
+        StoreError::NoSuchLease => {
+            let message = format!("{message}. With ranges, a lease must belong to its key's range");
+            ApiError::new(ErrorKind::NotPossible, message)
+        }
         StoreError::NoSuchKey
         | StoreError::NoSuchMigration
-        | StoreError::NoSuchLease
         | StoreError::LeaseExists
         | StoreError::NoSuchImport
         | StoreError::IncompleteImport => ApiError::new(ErrorKind::NotPossible, message),

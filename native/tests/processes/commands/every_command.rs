@@ -80,6 +80,8 @@ const TABLE: &[Row] = &[
     (NeedsRange, "$ lease keep 8 --once", 0, &[("3600", 1)]),
     (NeedsRange, "$ lease revoke 10000{n}", 0, &[("10000", 1)]),
     (EveryRange, "$ lease revoke 9", 1, &[("no such lease", 1)]),
+    (Unrelated, "$ lease revoke 8 --range high", 1, &[("the selected range", 1)]),
+    (EveryRange, "$ put a/x v --lease 8", 1, &[("its key's range", 1)]),
     (EveryRange, "$ lock c/job -- echo ran", 0, &[("ran", 1)]),
     (EveryRange, "put c/cron/schedule daily; $ lock c/cron --wait 0 -- echo ran", 1, &[("c/cron/schedule", 1)]),
     (EveryRange, "put c/web/8 host1 --lease 8 --range low; $ elect c/web", 0, &[("host1", 1)]),
