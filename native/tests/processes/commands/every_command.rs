@@ -51,6 +51,7 @@ const TABLE: &[Row] = &[
     (EveryRange, "put c/old x; $ del c/old; list c/ --keys", 0, &[("c/old", 0), ("c/k", MANY)]),
     (EveryRange, "put m/a 1; put m/z 1; $ del m/ --prefix; list m/", 0, &[("raftwerk export", 2), ("m/a", 0), ("m/z", 0)]),
     (EveryRange, "put m/a 1 --lease 7; $ del m/ --prefix", 0, &[("1 key with a lease", 1)]),
+    (EveryRange, "$ del a/l --prefix --dry-run", 0, &[("keys with a lease", 1)]),
     (EveryRange, "$ list", 0, ALL_KEYS),
     (EveryRange, "$ list --all --keys", 0, ALL_KEYS),
     (EveryRange, "$ list c/k --limit 1001", 0, &[("c/k", 1_001), ("more follow", 1)]),

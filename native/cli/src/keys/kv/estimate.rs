@@ -14,7 +14,7 @@ use raftwerk_wire::metrics::{format_size, pluralize};
 use serde::Deserialize;
 
 /// The error kind of the rejection.
-pub const NO_UNDO: &str = "no_undo";
+const NO_UNDO: &str = "no_undo";
 
 /// What the history needs for one delete, in addition to the key and its value.
 const HISTORY_BYTES_PER_KEY: u64 = 200;
@@ -51,16 +51,20 @@ struct Size {
     history_seconds: Option<u64>,
 }
 
-/// Fails unless an export could bring back the keys with this prefix after their deletion. An export
-/// skips keys with a lease, so this warns about those.
-pub async fn check_undo(endpoints: &Endpoints, prefix: &[u8]) -> Result<(), Failure> {
+/// Fails unless an export could bring back the keys with this prefix after their deletion, except in a
+/// dry run. An export skips keys with a lease, so this warns about those.
+pub async fn check_undo(
+    endpoints: &Endpoints,
+    prefix: &[u8],
+    dry_run: bool,
+) -> Result<(), Failure> {
     let path = format!("/v1/browse?show=size&prefix={}", percent_encode(prefix));
     let (_, response) = endpoints.request(Method::GET, &path, Bytes::new()).await?;
     let measured: Measured = parse_json(&response).map_err(|failure| Failure {
         outcome_unknown: false,
         ..failure
     })?;
-    if let Some(message) = rejection(prefix, &measured) {
+    if !dry_run && let Some(message) = rejection(prefix, &measured) {
         return Err(Failure::new(NO_UNDO, message));
     }
     if measured.size.leased_keys > 0 {
