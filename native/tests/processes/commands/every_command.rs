@@ -119,16 +119,17 @@ const TABLE: &[Row] = &[
     (Unrelated, "$ range remove r{n}", 0, &[]),
     (Unrelated, "$ range list", 0, &[]),
     (Unrelated, "$ range abort", 0, &[]),
-    (Unrelated, "$ range move low 1 2", 1, &[]),
-    (Unrelated, "$ range recover low --yes", 1, &[]),
+    (Unrelated, "$ range move low 1 2", 1, &[("Usage", 0), ("low", 1)]),
+    (Unrelated, "$ range recover low --yes", 1, &[("Usage", 0)]),
     (Unrelated, "$ drain 2 --undo", 0, &[]),
     (Unrelated, "$ member list", 0, &[("voter", 3)]),
     (Unrelated, "$ member add 1{n} {unused}", 0, &[("voter", 3)]),
     (Unrelated, "$ member remove 1{n}", 0, &[("stop it", 1)]),
-    (Unrelated, "$ member demote 99", 1, &[]),
-    (Unrelated, "$ member promote 99", 1, &[]),
-    (Unrelated, "$ member replace 1 99", 1, &[]),
+    (Unrelated, "$ member replace 1 99", 1, &[("Usage", 0)]),
+    (Unrelated, "transfer 1; $ member demote 3; member promote 3", 0, &[("learner", 1)]),
+    (Unrelated, "member demote 3; $ member promote 3", 0, &[("voter", 3)]),
     (Unrelated, "$ transfer", 0, &[("lead", 1)]),
+    (Unrelated, "$ access disable; access enable", 0, &[]),
 ];
 
 /// The words of the commands that connect to a cluster, such as `lease show`.
