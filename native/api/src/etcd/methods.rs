@@ -37,6 +37,7 @@ pub struct Method {
     pub ports: Ports,
     pub group: Group,
     pub kind: Kind,
+    pub proxied: Proxied,
     pub(super) audit: Audit,
     pub(super) run: fn(EtcdCall, Messages) -> Responses,
 }
@@ -82,6 +83,18 @@ pub enum Kind {
     Endless,
 }
 
+/// How a call is treated while another node serves it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Proxied {
+    /// It is interrupted when this node stops.
+    Stop,
+    /// A stopping node lets it finish.
+    Finish,
+    /// Like `Finish`, and a slow client gets more time to read the response. Losing that would hide
+    /// that the write was executed.
+    Write,
+}
+
 impl Method {
     /// The method of a gRPC path, which may start with a range.
     pub fn find(path: &[u8]) -> Option<&'static Method> {
@@ -105,7 +118,7 @@ pub type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 /// adapter for its kind of call.
 macro_rules! methods {
     ($($path:literal $gateway:literal $access:ident $users:ident $ports:ident $group:ident $kind:ident
-       $audit:ident$(($describe:ident))?, $form:ident($handler:expr);)*) => {
+       $proxied:ident $audit:ident$(($describe:ident))?, $form:ident($handler:expr);)*) => {
         /// All methods. Lookup is linear, so frequent ones come first.
         pub const METHODS: &[Method] = &[$(Method {
             path: $path,
@@ -115,6 +128,7 @@ macro_rules! methods {
             ports: Ports::$ports,
             group: Group::$group,
             kind: Kind::$kind,
+            proxied: Proxied::$proxied,
             audit: Audit::$audit$((audit::$describe))?,
             run: |call, requests| $form(call, requests, $handler),
         }),*];
@@ -122,57 +136,57 @@ macro_rules! methods {
 }
 
 methods! {
-//  path                                      gateway                           access users      ports  group    kind    audit                   handler
-    "/etcdserverpb.KV/Range"                  "kv/range"                        User   Late       Client Selected Timed   No,                     unary(list::range);
-    "/etcdserverpb.KV/Put"                    "kv/put"                          User   Late       Client Selected Timed   ByKey(PUT),             unary(kv::put);
-    "/etcdserverpb.KV/Txn"                    "kv/txn"                          User   Late       Client Selected Timed   ByKey(TXN),             unary_txn(kv::txn);
-    "/etcdserverpb.KV/DeleteRange"            "kv/deleterange"                  User   Late       Client Selected Timed   ByKey(DELETE),          unary(kv::delete);
-    "/etcdserverpb.KV/Compact"                "kv/compaction"                   User   Read       Client Selected Timed   Always(COMPACT),        unary(kv::compact);
-    "/etcdserverpb.KV/RangeStream"            ""                                User   LateInMain Client Selected Plain   No,                     server_streaming(range_stream::range_stream);
-    "/etcdserverpb.Watch/Watch"               "watch"                           User   PerWatch   Client Selected Watch   No,                     bidi_streaming(watch::watch);
-    "/etcdserverpb.Lease/LeaseGrant"          "lease/grant"                     User   Read       Client Selected Timed   No,                     unary(lease::grant);
-    "/etcdserverpb.Lease/LeaseRevoke"         "lease/revoke"                    User   Read       Client Lease    Timed   ByKey(REVOKE),          unary(lease::revoke);
-    "/etcdserverpb.Lease/LeaseKeepAlive"      "lease/keepalive"                 User   Read       Client Lease    Endless No,                     bidi_streaming(lease::keep_alive);
-    "/etcdserverpb.Lease/LeaseTimeToLive"     "lease/timetolive"                User   Read       Client Selected Timed   No,                     unary(lease::time_to_live);
-    "/etcdserverpb.Lease/LeaseLeases"         "lease/leases"                    Root   Read       Client Selected Timed   No,                     unary(lease::list);
-    "/etcdserverpb.Cluster/MemberList"        "cluster/member/list"             Public Read       Client Main     Plain   No,                     unary(cluster::list);
-    "/etcdserverpb.Cluster/MemberAdd"         "cluster/member/add"              Root   Read       Client Main     Plain   Always(ADD_MEMBER),     unary(cluster::add);
-    "/etcdserverpb.Cluster/MemberRemove"      "cluster/member/remove"           Root   Read       Client Main     Plain   Always(REMOVE_MEMBER),  unary(cluster::remove);
-    "/etcdserverpb.Cluster/MemberUpdate"      "cluster/member/update"           Root   Read       Client Main     Plain   Always(UPDATE_MEMBER),  unary(cluster::update);
-    "/etcdserverpb.Cluster/MemberPromote"     "cluster/member/promote"          Root   Read       Client Main     Plain   Always(PROMOTE_MEMBER), unary(cluster::promote);
-    "/etcdserverpb.Maintenance/Status"        "maintenance/status"              Public Read       Client Replica  Plain   No,                     unary(maintenance::status);
-    "/etcdserverpb.Maintenance/Alarm"         "maintenance/alarm"               User   Read       Client Main     Plain   Always(ALARM),          unary(maintenance::alarm);
-    "/etcdserverpb.Maintenance/Defragment"    "maintenance/defragment"          Root   Read       Client Selected Plain   No,                     unary(maintenance::defragment);
-    "/etcdserverpb.Maintenance/Hash"          "maintenance/hash"                Root   Read       Client Replica  Plain   No,                     unary(maintenance::hash);
-    "/etcdserverpb.Maintenance/HashKV"        "maintenance/hashkv"              Root   Read       Client Replica  Plain   No,                     unary(maintenance::hash_kv);
-    "/etcdserverpb.Maintenance/Snapshot"      "maintenance/snapshot"            Root   Read       Client Selected Plain   Always(SNAPSHOT),       server_streaming(maintenance::snapshot);
-    "/etcdserverpb.Maintenance/MoveLeader"    "maintenance/transfer-leadership" Root   Read       Client Main     Plain   Always(MOVE_LEADER),    unary(maintenance::move_leader);
-    "/etcdserverpb.Auth/Authenticate"         "auth/authenticate"               Public Read       Client Main     Plain   No,                     unary(auth::authenticate);
-    "/etcdserverpb.Auth/AuthEnable"           "auth/enable"                     Root   Read       Client Main     Plain   Always(ENABLE),         unary(auth::enable);
-    "/etcdserverpb.Auth/AuthDisable"          "auth/disable"                    Root   Read       Client Main     Plain   Always(DISABLE),        unary(auth::disable);
-    "/etcdserverpb.Auth/AuthStatus"           "auth/status"                     Public Read       Client Main     Plain   No,                     unary(auth::status);
-    "/etcdserverpb.Auth/UserAdd"              "auth/user/add"                   Root   Read       Client Main     Plain   Always(ADD_USER),       unary(auth::add_user);
-    "/etcdserverpb.Auth/UserGet"              "auth/user/get"                   User   Read       Client Main     Plain   No,                     unary(auth::user);
-    "/etcdserverpb.Auth/UserList"             "auth/user/list"                  Root   Read       Client Main     Plain   No,                     unary(auth::users);
-    "/etcdserverpb.Auth/UserDelete"           "auth/user/delete"                Root   Read       Client Main     Plain   Always(DELETE_USER),    unary(auth::delete_user);
-    "/etcdserverpb.Auth/UserChangePassword"   "auth/user/changepw"              Root   Read       Client Main     Plain   Always(SET_PASSWORD),   unary(auth::set_password);
-    "/etcdserverpb.Auth/UserGrantRole"        "auth/user/grant"                 Root   Read       Client Main     Plain   Always(GRANT_ROLE),     unary(auth::grant_role);
-    "/etcdserverpb.Auth/UserRevokeRole"       "auth/user/revoke"                Root   Read       Client Main     Plain   Always(REVOKE_ROLE),    unary(auth::revoke_role);
-    "/etcdserverpb.Auth/RoleAdd"              "auth/role/add"                   Root   Read       Client Main     Plain   Always(ADD_ROLE),       unary(auth::add_role);
-    "/etcdserverpb.Auth/RoleGet"              "auth/role/get"                   User   Read       Client Main     Plain   No,                     unary(auth::role);
-    "/etcdserverpb.Auth/RoleList"             "auth/role/list"                  Root   Read       Client Main     Plain   No,                     unary(auth::roles);
-    "/etcdserverpb.Auth/RoleDelete"           "auth/role/delete"                Root   Read       Client Main     Plain   Always(DELETE_ROLE),    unary(auth::delete_role);
-    "/etcdserverpb.Auth/RoleGrantPermission"  "auth/role/grant"                 Root   Read       Client Main     Plain   Always(PERMIT),         unary(auth::permit);
-    "/etcdserverpb.Auth/RoleRevokePermission" "auth/role/revoke"                Root   Read       Client Main     Plain   Always(FORBID),         unary(auth::forbid);
-    "/v3lockpb.Lock/Lock"                     "lock/lock"                       User   Read       Client Selected Lock    ByKey(LOCK),            long_unary(lock::lock);
-    "/v3lockpb.Lock/Unlock"                   "lock/unlock"                     User   Read       Client Selected Lock    ByKey(UNLOCK),          unary(lock::unlock);
-    "/v3electionpb.Election/Campaign"         "election/campaign"               User   Read       Client Selected Lock    ByKey(CAMPAIGN),        long_unary(lock::campaign);
-    "/v3electionpb.Election/Proclaim"         "election/proclaim"               User   Read       Client Selected Lock    ByKey(PROCLAIM),        unary(lock::proclaim);
-    "/v3electionpb.Election/Leader"           "election/leader"                 User   Read       Client Selected Plain   No,                     unary(lock::leader);
-    "/v3electionpb.Election/Observe"          "election/observe"                User   Read       Client Selected Watch   No,                     server_streaming(lock::observe);
-    "/v3electionpb.Election/Resign"           "election/resign"                 User   Read       Client Selected Lock    ByKey(RESIGN),          unary(lock::resign);
-    "/grpc.health.v1.Health/Check"            ""                                Public Read       Peer   Main     Plain   No,                     unary(probes::check);
-    "/grpc.health.v1.Health/Watch"            ""                                Public Read       Peer   Main     Endless No,                     server_streaming(probes::watch);
+//  path                                      gateway                           access users      ports  group    kind    proxied audit                   handler
+    "/etcdserverpb.KV/Range"                  "kv/range"                        User   Late       Client Selected Timed   Finish  No,                     unary(list::range);
+    "/etcdserverpb.KV/Put"                    "kv/put"                          User   Late       Client Selected Timed   Write   ByKey(PUT),             unary(kv::put);
+    "/etcdserverpb.KV/Txn"                    "kv/txn"                          User   Late       Client Selected Timed   Write   ByKey(TXN),             unary_txn(kv::txn);
+    "/etcdserverpb.KV/DeleteRange"            "kv/deleterange"                  User   Late       Client Selected Timed   Write   ByKey(DELETE),          unary(kv::delete);
+    "/etcdserverpb.KV/Compact"                "kv/compaction"                   User   Read       Client Selected Timed   Finish  Always(COMPACT),        unary(kv::compact);
+    "/etcdserverpb.KV/RangeStream"            ""                                User   LateInMain Client Selected Plain   Finish  No,                     server_streaming(range_stream::range_stream);
+    "/etcdserverpb.Watch/Watch"               "watch"                           User   PerWatch   Client Selected Watch   Stop    No,                     bidi_streaming(watch::watch);
+    "/etcdserverpb.Lease/LeaseGrant"          "lease/grant"                     User   Read       Client Selected Timed   Stop    No,                     unary(lease::grant);
+    "/etcdserverpb.Lease/LeaseRevoke"         "lease/revoke"                    User   Read       Client Lease    Timed   Stop    ByKey(REVOKE),          unary(lease::revoke);
+    "/etcdserverpb.Lease/LeaseKeepAlive"      "lease/keepalive"                 User   Read       Client Lease    Endless Stop    No,                     bidi_streaming(lease::keep_alive);
+    "/etcdserverpb.Lease/LeaseTimeToLive"     "lease/timetolive"                User   Read       Client Selected Timed   Stop    No,                     unary(lease::time_to_live);
+    "/etcdserverpb.Lease/LeaseLeases"         "lease/leases"                    Root   Read       Client Selected Timed   Stop    No,                     unary(lease::list);
+    "/etcdserverpb.Cluster/MemberList"        "cluster/member/list"             Public Read       Client Main     Plain   Stop    No,                     unary(cluster::list);
+    "/etcdserverpb.Cluster/MemberAdd"         "cluster/member/add"              Root   Read       Client Main     Plain   Stop    Always(ADD_MEMBER),     unary(cluster::add);
+    "/etcdserverpb.Cluster/MemberRemove"      "cluster/member/remove"           Root   Read       Client Main     Plain   Stop    Always(REMOVE_MEMBER),  unary(cluster::remove);
+    "/etcdserverpb.Cluster/MemberUpdate"      "cluster/member/update"           Root   Read       Client Main     Plain   Stop    Always(UPDATE_MEMBER),  unary(cluster::update);
+    "/etcdserverpb.Cluster/MemberPromote"     "cluster/member/promote"          Root   Read       Client Main     Plain   Stop    Always(PROMOTE_MEMBER), unary(cluster::promote);
+    "/etcdserverpb.Maintenance/Status"        "maintenance/status"              Public Read       Client Replica  Plain   Stop    No,                     unary(maintenance::status);
+    "/etcdserverpb.Maintenance/Alarm"         "maintenance/alarm"               User   Read       Client Main     Plain   Stop    Always(ALARM),          unary(maintenance::alarm);
+    "/etcdserverpb.Maintenance/Defragment"    "maintenance/defragment"          Root   Read       Client Selected Plain   Stop    No,                     unary(maintenance::defragment);
+    "/etcdserverpb.Maintenance/Hash"          "maintenance/hash"                Root   Read       Client Replica  Plain   Stop    No,                     unary(maintenance::hash);
+    "/etcdserverpb.Maintenance/HashKV"        "maintenance/hashkv"              Root   Read       Client Replica  Plain   Stop    No,                     unary(maintenance::hash_kv);
+    "/etcdserverpb.Maintenance/Snapshot"      "maintenance/snapshot"            Root   Read       Client Selected Plain   Stop    Always(SNAPSHOT),       server_streaming(maintenance::snapshot);
+    "/etcdserverpb.Maintenance/MoveLeader"    "maintenance/transfer-leadership" Root   Read       Client Main     Plain   Stop    Always(MOVE_LEADER),    unary(maintenance::move_leader);
+    "/etcdserverpb.Auth/Authenticate"         "auth/authenticate"               Public Read       Client Main     Plain   Stop    No,                     unary(auth::authenticate);
+    "/etcdserverpb.Auth/AuthEnable"           "auth/enable"                     Root   Read       Client Main     Plain   Stop    Always(ENABLE),         unary(auth::enable);
+    "/etcdserverpb.Auth/AuthDisable"          "auth/disable"                    Root   Read       Client Main     Plain   Stop    Always(DISABLE),        unary(auth::disable);
+    "/etcdserverpb.Auth/AuthStatus"           "auth/status"                     Public Read       Client Main     Plain   Stop    No,                     unary(auth::status);
+    "/etcdserverpb.Auth/UserAdd"              "auth/user/add"                   Root   Read       Client Main     Plain   Stop    Always(ADD_USER),       unary(auth::add_user);
+    "/etcdserverpb.Auth/UserGet"              "auth/user/get"                   User   Read       Client Main     Plain   Stop    No,                     unary(auth::user);
+    "/etcdserverpb.Auth/UserList"             "auth/user/list"                  Root   Read       Client Main     Plain   Stop    No,                     unary(auth::users);
+    "/etcdserverpb.Auth/UserDelete"           "auth/user/delete"                Root   Read       Client Main     Plain   Stop    Always(DELETE_USER),    unary(auth::delete_user);
+    "/etcdserverpb.Auth/UserChangePassword"   "auth/user/changepw"              Root   Read       Client Main     Plain   Stop    Always(SET_PASSWORD),   unary(auth::set_password);
+    "/etcdserverpb.Auth/UserGrantRole"        "auth/user/grant"                 Root   Read       Client Main     Plain   Stop    Always(GRANT_ROLE),     unary(auth::grant_role);
+    "/etcdserverpb.Auth/UserRevokeRole"       "auth/user/revoke"                Root   Read       Client Main     Plain   Stop    Always(REVOKE_ROLE),    unary(auth::revoke_role);
+    "/etcdserverpb.Auth/RoleAdd"              "auth/role/add"                   Root   Read       Client Main     Plain   Stop    Always(ADD_ROLE),       unary(auth::add_role);
+    "/etcdserverpb.Auth/RoleGet"              "auth/role/get"                   User   Read       Client Main     Plain   Stop    No,                     unary(auth::role);
+    "/etcdserverpb.Auth/RoleList"             "auth/role/list"                  Root   Read       Client Main     Plain   Stop    No,                     unary(auth::roles);
+    "/etcdserverpb.Auth/RoleDelete"           "auth/role/delete"                Root   Read       Client Main     Plain   Stop    Always(DELETE_ROLE),    unary(auth::delete_role);
+    "/etcdserverpb.Auth/RoleGrantPermission"  "auth/role/grant"                 Root   Read       Client Main     Plain   Stop    Always(PERMIT),         unary(auth::permit);
+    "/etcdserverpb.Auth/RoleRevokePermission" "auth/role/revoke"                Root   Read       Client Main     Plain   Stop    Always(FORBID),         unary(auth::forbid);
+    "/v3lockpb.Lock/Lock"                     "lock/lock"                       User   Read       Client Selected Lock    Stop    ByKey(LOCK),            long_unary(lock::lock);
+    "/v3lockpb.Lock/Unlock"                   "lock/unlock"                     User   Read       Client Selected Lock    Stop    ByKey(UNLOCK),          unary(lock::unlock);
+    "/v3electionpb.Election/Campaign"         "election/campaign"               User   Read       Client Selected Lock    Stop    ByKey(CAMPAIGN),        long_unary(lock::campaign);
+    "/v3electionpb.Election/Proclaim"         "election/proclaim"               User   Read       Client Selected Lock    Stop    ByKey(PROCLAIM),        unary(lock::proclaim);
+    "/v3electionpb.Election/Leader"           "election/leader"                 User   Read       Client Selected Plain   Stop    No,                     unary(lock::leader);
+    "/v3electionpb.Election/Observe"          "election/observe"                User   Read       Client Selected Watch   Stop    No,                     server_streaming(lock::observe);
+    "/v3electionpb.Election/Resign"           "election/resign"                 User   Read       Client Selected Lock    Stop    ByKey(RESIGN),          unary(lock::resign);
+    "/grpc.health.v1.Health/Check"            ""                                Public Read       Peer   Main     Plain   Stop    No,                     unary(probes::check);
+    "/grpc.health.v1.Health/Watch"            ""                                Public Read       Peer   Main     Endless Stop    No,                     server_streaming(probes::watch);
 }
 
 /// Status codes that count as server failures.

@@ -3,7 +3,7 @@
 
 use super::EtcdCall;
 use super::errors::{TIMED_OUT, TOO_LARGE};
-use super::methods::{interruptible, until};
+use super::methods::{Proxied, interruptible, until};
 use crate::auth::login::Authenticator;
 use crate::service::{Context, Operation, Requester};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
@@ -17,10 +17,6 @@ use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::future::pending;
-
-/// The methods that may write. A slow client gets more time to read their responses, because a lost
-/// response would hide that the write was executed.
-const WRITE_METHODS: [&str; 3] = ["/Put", "/DeleteRange", "/Txn"];
 
 /// Opens a call at a replica.
 struct Connect<'a> {
@@ -46,18 +42,16 @@ pub(super) async fn forward(
     requests: Messages,
 ) -> Result<Responses, Status> {
     let (upstream, responses) = call.submit(&Connect { call: &call, path }).await?;
-    let may_write = WRITE_METHODS.iter().any(|name| path.ends_with(name));
+    let may_write = call.method.proxied == Proxied::Write;
     let sending = send(
         requests,
         upstream,
         call.group.node.request_limits.value_bytes,
     );
     let responses = until(sending, receive(responses, may_write));
-    // A stopping node lets KV calls finish, and interrupts only long-running ones.
-    Ok(if path.contains(".KV/") {
-        responses
-    } else {
-        interruptible(call, responses)
+    Ok(match call.method.proxied {
+        Proxied::Finish | Proxied::Write => responses,
+        Proxied::Stop => interruptible(call, responses),
     })
 }
 

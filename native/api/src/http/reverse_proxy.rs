@@ -10,7 +10,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_net::{request_body, route};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::routes::{Repeat, Reply, Route};
+use raftwerk_wire::routes::{RangeHeader, Repeat, Reply, Route};
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -164,6 +164,8 @@ impl ProxyRequest {
     /// Tells the client whether a failed request may have been executed.
     #[must_use]
     pub fn error(&self, error: ClientError) -> ApiError {
+        let ranges = self.route.policy().ranges;
+        let is_member_change = matches!(ranges, RangeHeader::Main | RangeHeader::Leader);
         match error {
             ClientError::NotSent(reason) | ClientError::Invalid(reason) => {
                 let reason =
@@ -177,9 +179,7 @@ impl ProxyRequest {
             // have been.
             ClientError::TooLarge { .. } => self.error(ClientError::Unknown(error.to_string())),
             ClientError::Unknown(_) if self.method == Method::GET => problems::read_timeout(),
-            ClientError::Unknown(reason) if self.path.starts_with("/v1/cluster/") => {
-                problems::change_unknown(&reason)
-            }
+            ClientError::Unknown(reason) if is_member_change => problems::change_unknown(&reason),
             ClientError::Unknown(reason) => problems::outcome_unknown(&reason),
         }
     }

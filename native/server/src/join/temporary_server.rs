@@ -21,6 +21,7 @@ use raftwerk_net::tls::Tls;
 use raftwerk_node::admission::joining::Discovery;
 use raftwerk_peers::introduction;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::routes::Route;
 use std::io;
 use std::net::TcpListener;
 use std::pin::pin;
@@ -86,11 +87,10 @@ pub async fn serve<T>(
     };
     // Liveness probes must not restart a node that is merely waiting for others.
     let alive = get(|| async { "ok\n" });
-    let routes = Router::new()
-        .route("/healthz", alive.clone())
-        .route("/livez/serializable_read", alive.clone())
-        .route("/livez", alive)
-        .fallback(respond);
+    let mut routes = Router::new().fallback(respond);
+    for path in Route::Liveness.paths() {
+        routes = routes.route(path, alive.clone());
+    }
     let policy = ListenerPolicy {
         accepts_plaintext: tls.is_none(),
         tls,
