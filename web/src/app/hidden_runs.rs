@@ -5,14 +5,19 @@
 //! that takes the playground's place until the user returns to the ranges.
 
 use super::App;
-use super::url_state::{EntryState, UrlState};
+use super::url_state::EntryState;
 use crate::pages::learn::progress;
 use crate::source::ranges::link::Link;
 use raftwerk_sim::Recording;
 
 impl App {
     fn shows_range_copy(&self) -> bool {
-        self.shared.borrow().driver.replicas.range().is_some()
+        self.shared
+            .borrow()
+            .driver
+            .replicas
+            .copied_group()
+            .is_some()
     }
 
     /// Call this before loading a run that may be the copy of a range.
@@ -39,12 +44,12 @@ impl App {
         self.stage.names = driver.names().into();
     }
 
-    /// What the history entry must hold besides the URL of `state`.
-    pub(super) fn entry_state(&self, state: &UrlState, location: Option<u64>) -> EntryState {
+    /// What the history entry must hold besides its URL.
+    pub(super) fn entry_state(&self, url_has_run: bool, location: Option<u64>) -> EntryState {
         let shared = self.shared.borrow();
         let run = if self.shows_range_copy() {
             self.own_run.as_ref().map(Recording::to_token)
-        } else if state.run.is_none() {
+        } else if !url_has_run {
             Some(shared.driver.recording().to_token())
         } else {
             None

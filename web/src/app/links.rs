@@ -22,6 +22,7 @@ use crate::source::host::Host;
 use crate::source::live::replay::{AtEnd, Replay};
 use crate::source::live::{Live, endpoint};
 use crate::source::ranges::link::Link;
+use raftwerk_sim::Recording;
 use raftwerk_wire::recording::ClusterRecording;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -93,7 +94,7 @@ impl App {
             location = self.router.private_locations.hide(&mut state);
         }
         let (url, fits) = state.to_url(self.router.display_mode);
-        let entry = self.entry_state(&state, location);
+        let entry = self.entry_state(state.run.is_some() && fits, location);
         // The address may be opened again in a new tab, which has no `EntryState`.
         if let Some(work) = self.shared.borrow().driver.own_work() {
             progress::remember_work(work);
@@ -131,6 +132,14 @@ impl App {
         // The link may name keys, which must leave the address bar.
         self.router.is_url_stale |= state.mode == Mode::Live;
         let playing = entry.as_ref().map(|entry| entry.playing);
+        // The run was too long for the URL.
+        if matches!(state.run, Some(RunSource::New(_)))
+            && state.group.is_none()
+            && let Some(token) = entry.as_ref().and_then(|entry| entry.run.as_deref())
+            && let Ok(run) = Recording::from_token(token)
+        {
+            state.run = Some(RunSource::Recorded(Box::new(run)));
+        }
         self.set_own_run_aside();
         // `raftwerk check --open` serves its failed run as a file, which loads in the background.
         self.router.is_loading_recording = state.run == Some(RunSource::Check);

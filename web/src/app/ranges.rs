@@ -226,7 +226,7 @@ impl App {
         let name = self
             .feed
             .replicas
-            .range()
+            .copied_group()
             .filter(|_| !self.router.shows_ranges)?
             .to_string();
         let back = self

@@ -19,7 +19,7 @@ use raftwerk_sim::{
     Action as SimAction, HistoryError, Lane, Timeline, TimelineMarker, TimelineMarkerKind,
 };
 use raftwerk_wire::ids::ReplicaId;
-use raftwerk_wire::ranges::{RangeMap, check_name};
+use raftwerk_wire::ranges::{MAIN, RangeMap, check_name};
 use raftwerk_wire::view::{ClusterView, EntryView, EventView, NodeCard, NodeCondition};
 use std::rc::Rc;
 
@@ -35,6 +35,8 @@ const STREAM_OPEN_TIMEOUT: u64 = 15_000_000;
 pub struct Replicas {
     /// The range's name, or `None` for the main group.
     range: Option<String>,
+    /// Whether this is the playground's copy of a sharded run's `main`.
+    is_copy_of_main: bool,
     /// Sorted by replica ID.
     known: Vec<Replica>,
     /// The nodes that a live cluster reports as alive. Empty in a simulation.
@@ -61,6 +63,21 @@ impl Replicas {
             range: Some(range.to_string()),
             ..Replicas::default()
         }
+    }
+
+    /// The mapping for the playground's copy of `main`.
+    #[must_use]
+    pub fn copy_of_main() -> Replicas {
+        Replicas {
+            is_copy_of_main: true,
+            ..Replicas::default()
+        }
+    }
+
+    /// In a simulation, the group of the sharded run from which it was copied.
+    #[must_use]
+    pub fn copied_group(&self) -> Option<&str> {
+        self.range().or(self.is_copy_of_main.then_some(MAIN))
     }
 
     /// The range's name, or `None` for `main`.
@@ -129,12 +146,16 @@ impl Replicas {
             let sign = if replica.is_retired { "-" } else { "" };
             format!("{text}.{sign}{}", replica.node)
         };
-        Some(self.known.iter().fold(self.range.clone()?, append))
+        let name = self.copied_group()?.to_string();
+        Some(self.known.iter().fold(name, append))
     }
 
     /// Parses the output of [`Replicas::to_text`]. Fails if it lists fewer than `count` replicas.
     #[must_use]
     pub fn parse(text: &str, count: u64) -> Option<Replicas> {
+        if text == MAIN {
+            return Some(Replicas::copy_of_main());
+        }
         let mut parts = text.split('.');
         let mut replicas = Replicas::of(parts.next().filter(|name| check_name(name).is_ok())?);
         for (id, part) in (1..).zip(parts.take(MAX_REPLICAS)) {

@@ -184,7 +184,12 @@ impl State {
     pub fn group_recording(&self, name: &str) -> (Recording, Replicas) {
         let cluster = &self.cluster;
         let group = Focus::Group(name.to_string()).resolve(cluster.map());
-        (cluster.run_of(group).into(), replicas(cluster, group))
+        let replicas = if group == MAIN_GROUP {
+            Replicas::copy_of_main()
+        } else {
+            replicas(cluster, group)
+        };
+        (cluster.run_of(group).into(), replicas)
     }
 }
 

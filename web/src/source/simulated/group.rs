@@ -141,7 +141,7 @@ impl Driver {
     /// Starts a new run with the network quality and the timeouts that the user has set in this one.
     /// They are its first actions, so that links record them and Reset undoes them.
     pub fn restart_with_settings(&mut self, setup: Setup) {
-        let is_own_run = self.model.lesson.is_none() && self.replicas.range().is_none();
+        let is_own_run = self.model.lesson.is_none() && self.replicas.copied_group().is_none();
         let old = self.complete_view().settings.filter(|_| is_own_run);
         self.restart(setup);
         let Some((old, new)) = old.zip(self.complete_view().settings) else {

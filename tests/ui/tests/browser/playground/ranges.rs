@@ -569,9 +569,14 @@ async fn both_runs_survive_an_opened_range_back_and_reloads() -> Result<()> {
         browser.wait_for(&is_written).await?;
         reload(&browser).await
     };
-    for way_back in ["button", "reload", "back"] {
+    let ways_back = ["button", "reload", "back"];
+    let cases = ["zoo", "main"].map(|group| ways_back.map(|way_back| (group, way_back)));
+    for (group, way_back) in cases.concat() {
+        browser
+            .click(&format!("[data-group={group}] .frame"))
+            .await?;
         browser.click("#group-open").await?;
-        browser.find("#range-notice").await?;
+        browser.wait_for_text("#range-notice", group).await?;
         if way_back == "reload" {
             reload_at("group=").await?;
         }
