@@ -68,7 +68,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         .await?;
     browser.wait_for_text("#data-keys", "Basel").await?;
     browser
-        .wait_for("return /^Signed in · [0-9a-f]+ · ada · /.test(document.title)")
+        .wait_for("return /^Signed in · [0-9a-f]+ · 127/.test(document.title)")
         .await?;
     // A user without the event stream changes nodes too.
     nodes.kill(1);
@@ -92,8 +92,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     browser.sign_in("root", PASSWORD).await?;
     browser.wait_for_text("#data-keys", "Basel").await?;
     browser.wait_for_text("#identity", "root").await?;
-    let title =
-        |health| format!("return /^{health} · [0-9a-f]+ · root · 127.0.0.1/.test(document.title)");
+    let title = |health| format!("return /^{health} · [0-9a-f]+ · 127.0.0.1/.test(document.title)");
     browser.wait_for(&title("Healthy")).await?;
 
     // Changing the password ends the login, but not an edit.
@@ -260,14 +259,15 @@ async fn nothing_of_a_login_outlasts_it() -> Result<()> {
         .devtools("Page.getNavigationHistory", json!({}))
         .await?;
     let entries = history["entries"].as_array().unwrap();
-    let addresses = json!(Vec::from_iter(entries.iter().map(|entry| &entry["url"])));
+    let shown = entries.iter().map(|entry| [&entry["url"], &entry["title"]]);
+    let addresses = json!(Vec::from_iter(shown));
     browser.script("history.back()").await?;
     browser
         .wait_for("return location.search.includes('data')")
         .await?;
     let stored = "return [{...localStorage}, {...sessionStorage}, history.state]";
     let remains = format!("{addresses} {}", browser.script(stored).await?);
-    for secret in ["vault", "hero", "demo/x"] {
+    for secret in ["vault", "hero", "demo/x", "root"] {
         ensure!(!remains.contains(secret), "{secret} is in {remains}");
     }
     Ok(())

@@ -51,15 +51,11 @@ impl Summary {
         Some(digits.take(NAME_DIGITS).collect())
     }
 
+    /// It omits the user, because the browser's history keeps it after a sign-out.
     fn title(&self) -> String {
         let name = self.name();
         let host = web_sys::window().and_then(|window| window.location().host().ok());
-        let parts = [
-            Some(self.health.name()),
-            name.as_deref(),
-            self.user.as_deref(),
-            host.as_deref(),
-        ];
+        let parts = [Some(self.health.name()), name.as_deref(), host.as_deref()];
         Vec::from_iter(parts.into_iter().flatten()).join(" \u{b7} ")
     }
 }
