@@ -35,7 +35,7 @@ async fn solved_challenge_can_be_shared() -> Result<()> {
     let mut browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&link).await?;
     browser
-        .wait_for_text(".borrowed", "shared with you")
+        .wait_for_text(".borrowed", "from a shared link")
         .await?;
     // The solution stays someone else's in the viewer's own browser history.
     browser.press(",").await?;
