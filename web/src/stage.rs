@@ -30,6 +30,7 @@ mod tools;
 
 pub use layer::FrameRate;
 
+use crate::base::browser;
 use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
@@ -398,7 +399,11 @@ impl Component for Stage {
         // The action bar swaps its buttons while a side is being picked, so restore the focus.
         let is_picking = props.picked.is_some();
         if std::mem::replace(&mut self.was_picking, is_picking) != is_picking {
-            self.focus_button(if is_picking { "cut-off" } else { "partition" });
+            let action = if is_picking { "cut-off" } else { "partition" };
+            // A lesson has the bar only while picking.
+            if self.focus_button(action).is_none() {
+                browser::focus("#lesson .row > button");
+            }
         }
     }
 }

@@ -14,6 +14,8 @@ use raftwerk_sim::Action as SimAction;
 use raftwerk_sim::scenario::{LessonStatus, LessonView, Question, Verdict};
 use raftwerk_wire::explain::section;
 use std::rc::Rc;
+use wasm_bindgen::JsCast;
+use web_sys::{Element, HtmlElement};
 use yew::prelude::*;
 
 /// Props of [`LessonStrip`].
@@ -59,6 +61,21 @@ impl StripProps {
     fn on_click(&self, command: LessonCommand) -> Callback<MouseEvent> {
         self.dispatch
             .reform(move |_: MouseEvent| Action::Lesson(command.clone()))
+    }
+
+    /// For a button that its own command removes. The keyboard's focus moves to the row's first one.
+    fn on_last_click(&self, command: LessonCommand) -> Callback<MouseEvent> {
+        self.dispatch.reform(move |event: MouseEvent| {
+            let is_keyboard = event.detail() == 0;
+            let row = event.target_unchecked_into::<Element>().closest(".row");
+            if is_keyboard
+                && let Ok(Some(row)) = row
+                && let Some(Ok(first)) = row.first_element_child().map(JsCast::dyn_into)
+            {
+                let _ = HtmlElement::focus(&first);
+            }
+            Action::Lesson(command.clone())
+        })
     }
 }
 
@@ -267,7 +284,7 @@ fn primary_button(props: &StripProps) -> Html {
 fn secondary_buttons(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let fork_button = |(name, label): &(String, String)| {
-        html! { <button class="way" onclick={props.on_click(LessonCommand::TakeFork(name.clone()))}>{ label }</button> }
+        html! { <button class="way" onclick={props.on_last_click(LessonCommand::TakeFork(name.clone()))}>{ label }</button> }
     };
     let (current_caption, _) = lesson.caption_number;
     let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
@@ -291,13 +308,13 @@ fn secondary_buttons(props: &StripProps) -> Html {
                 onclick={props.on_click(LessonCommand::Previous)}>{ "\u{2190}" }</button>
         }
         if let Some(rule) = rule {
-            <button id="lesson-break" class="way" onclick={props.on_click(LessonCommand::Start(rule.to_string()))}>
+            <button id="lesson-break" class="way" onclick={props.on_last_click(LessonCommand::Start(rule.to_string()))}>
                 { t!("lesson.break_rule") }</button>
         }
         if let Some(task) = &lesson.task {
             <span class="soft how">{ task_hint(&task.action) }</span>
         } else if !props.is_in_story && !primary_restarts && current_caption > 1 {
-            <button id="lesson-again" class="quiet" onclick={props.on_click(LessonCommand::Start(lesson.id.clone()))}>
+            <button id="lesson-again" class="quiet" onclick={props.on_last_click(LessonCommand::Start(lesson.id.clone()))}>
                 { t!("lesson.again") }</button>
         }
     </> }

@@ -139,6 +139,23 @@ async fn enter_cuts_off_without_the_focus() -> Result<()> {
 }
 
 #[tokio::test]
+async fn focus_stays_nearby_after_a_cut() -> Result<()> {
+    for (query, focused) in [
+        ("", ".action-bar :focus"),
+        ("&lesson=figure-8", "#lesson .row > :focus"),
+    ] {
+        let (browser, _server) = open_playground_with(Viewport::DESKTOP, query).await?;
+        browser.press("1").await?;
+        browser.press("p").await?;
+        browser.find("[data-action=cut-off]:focus").await?;
+        browser.press("Enter").await?;
+        browser.find(".island[data-quorum=false]").await?;
+        browser.find(focused).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn shortcuts_navigate_panels_and_lessons() -> Result<()> {
     let (mut browser, _server) =
         open_playground_with(Viewport::DESKTOP, "&lesson=cold-start").await?;

@@ -129,6 +129,31 @@ async fn every_lesson_finishes() -> Result<()> {
 }
 
 #[tokio::test]
+async fn buttons_of_an_ending_stay_wide_on_a_phone_and_keep_the_focus() -> Result<()> {
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=figure-8").await?;
+    choose_language(&browser, "de").await?;
+    super::helpers::resize(&browser, 360, 640).await?;
+    finish_lesson(&browser).await?;
+    browser.find("#lesson .way ~ .way").await?;
+    let have_two_lines_at_most = "return [...document.querySelectorAll('#lesson .row > button')].every(button => { \
+        const text = document.createRange(); text.selectNodeContents(button); \
+        return text.getClientRects().length <= 2; })";
+    browser.wait_for(have_two_lines_at_most).await?;
+    browser
+        .screenshot(&artifact("lesson-ending-phone.png"))
+        .await?;
+    browser
+        .script("document.querySelector('#lesson .way').focus()")
+        .await?;
+    browser.press("Enter").await?;
+    browser
+        .find("#lesson[data-standing=going] .row > :focus")
+        .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
 async fn fork_replays_from_its_branch_point() -> Result<()> {
     let (mut browser, _server) =
         open_playground_with(Viewport::DESKTOP, "&lesson=figure-8").await?;
