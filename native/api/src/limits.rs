@@ -165,7 +165,7 @@ pub(crate) const ETCD_WATCH_PROGRESS: Duration = Duration::from_secs(10);
 
 /// The bounds of `--watch-progress-notify-interval`. The lower one is etcd's.
 pub(crate) const ETCD_MIN_WATCH_PROGRESS: Duration = Duration::from_millis(100);
-pub(crate) const ETCD_MAX_WATCH_PROGRESS: Duration = Duration::from_secs(365 * 24 * 3_600);
+pub(crate) const ETCD_MAX_WATCH_PROGRESS: Duration = Duration::from_hours(8760);
 
 /// The concurrent renewals that a keep-alive stream may always have.
 pub(crate) const RENEWALS_PER_STREAM: usize = 64;

@@ -84,7 +84,7 @@ pub const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub const SNAPSHOT_RETRY: Duration = Duration::from_secs(10);
 
 /// How long a node warns after it has rewritten a missing file.
-pub const REWRITE_WARNING: Duration = Duration::from_secs(2 * 3_600);
+pub const REWRITE_WARNING: Duration = Duration::from_hours(2);
 
 /// How long a stopping node waits for its missing files to be rewritten. The whole shutdown must
 /// fit in the 90 seconds that systemd and the Compose and Kubernetes files allow.

@@ -115,7 +115,7 @@ mod tests {
             (lease, expiry)
         });
         expiries.0.lock().extend(ended);
-        let not_before = start + Duration::from_secs(86_400);
+        let not_before = start + Duration::from_hours(24);
         expiries.take_due(&[0].into());
         expiries.0.lock().get_mut(&0).unwrap().not_before = not_before;
         expiries.take_due(&[-1].into());

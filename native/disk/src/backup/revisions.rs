@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 const ROUNDED_BY_LUA: u64 = 100_000_000_000_000;
 
 /// 2025-01-01 in Unix time.
-const EPOCH: Duration = Duration::from_secs(1_735_689_600);
+const EPOCH: Duration = Duration::from_hours(482136);
 
 /// 2026-12-01 in Unix time. It stands in for the creation time, which an etcd snapshot does not record.
 const ETCD_CREATED: u64 = 1_796_083_200;

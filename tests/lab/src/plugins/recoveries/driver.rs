@@ -24,7 +24,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The Unix time at the start of a run.
-const START: Duration = Duration::from_secs(1_800_000_000);
+const START: Duration = Duration::from_hours(500000);
 /// The import chunk size, which fits about four keys.
 const CHUNK_BYTES: u64 = 200;
 /// The longest wait at the confirmation prompt, and the timeout for a new map, in microseconds.
