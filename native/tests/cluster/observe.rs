@@ -98,7 +98,8 @@ async fn write_is_traceable_across_nodes() {
     // A stream starts with a handshake, the node's Raft state and the list of cut links.
     for socket in [&mut at_leader, &mut at_follower] {
         let hello = next(socket).await;
-        assert_matches!(hello.kind, ReportKind::Hello { chaos: true, ref members, .. } if members.len() == 3
+        assert_matches!(
+            hello.kind, ReportKind::Hello { chaos: true, ref members, .. } if members.len() == 3
         );
         let view = next(socket).await;
         let ReportKind::View(view) = view.kind else {

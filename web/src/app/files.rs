@@ -103,7 +103,6 @@ fn parse(bytes: &[u8]) -> OpenResult {
 mod tests {
     use super::*;
     use crate::source::simulated::Driver;
-    use std::assert_matches;
 
     /// A saved run of the sharded cluster, at tick 4 of 9. `deeds` is the stored name for its actions,
     /// and `j` adds a fourth node.
@@ -169,7 +168,8 @@ mod tests {
         let text = r#"{"ranges": 1} /#ranges=2"#.to_string();
         let annotation = raftwerk_sim::Annotation { event: 0, text };
         run.branches[0].annotations = vec![annotation];
-        assert_matches!(parse(run.to_file().as_bytes()), Ok(OpenedFile::Run(read)) if *read == run
+        assert!(
+            matches!(parse(run.to_file().as_bytes()), Ok(OpenedFile::Run(read)) if *read == run)
         );
     }
 }

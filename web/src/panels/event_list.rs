@@ -282,7 +282,6 @@ mod tests {
     use super::*;
     use raftwerk_core::trace::Event;
     use raftwerk_core::{Index, NodeId, Term, Time, WriteSeq};
-    use std::assert_matches;
 
     fn event(id: u64, node: u64, term: u64, kind: Kind) -> EventView {
         let node = NodeId(node);
@@ -318,7 +317,7 @@ mod tests {
             event(3, 2, 2, persisted()),
         ];
         let listed = lines(&events, &[], None, Filter::Collapsed);
-        assert_matches!(
+        assert!(matches!(
             listed.as_slice(),
             [
                 Line::Term(2),
@@ -326,11 +325,14 @@ mod tests {
                 Line::Term(1),
                 Line::Event(_)
             ]
-        );
+        ));
         // Node 2 has one event, which is listed below its term heading.
         assert_eq!(lines(&events, &[], Some(2), Filter::All).len(), 2);
         let notable = lines(&events, &[], None, Filter::Notable);
-        assert_matches!(notable.as_slice(), [Line::Term(1), Line::Event(_)]);
+        assert!(matches!(
+            notable.as_slice(),
+            [Line::Term(1), Line::Event(_)]
+        ));
     }
 
     #[test]
@@ -367,7 +369,7 @@ mod tests {
         let events = [elected(1, 1), elected(3, 2)];
         let faults = [fault];
         let listed = lines(&events, &faults, None, Filter::Collapsed);
-        assert_matches!(
+        assert!(matches!(
             listed.as_slice(),
             [
                 Line::Term(2),
@@ -376,9 +378,9 @@ mod tests {
                 Line::Fault(_),
                 Line::Event(_)
             ]
-        );
+        ));
         let alone = lines(&[], &faults, None, Filter::Notable);
-        assert_matches!(alone.as_slice(), [Line::Term(_), Line::Fault(_)]);
+        assert!(matches!(alone.as_slice(), [Line::Term(_), Line::Fault(_)]));
         assert_eq!(sentence(&faults[0].text), "S1 to S2 is clogged.");
     }
 }

@@ -376,8 +376,7 @@ mod tests {
         let mut round = DiscoveryRound::default();
         assert_matches!(decide(&round), JoinDecision::Plan(Some(_), _));
         round.members.push(Status::default());
-        assert_matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader")
-        );
+        assert_matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader"));
         // Now the discovered node knows a leader. `RequestId` names it by its index, 0.
         round.members[0].leader = Some(NodeId(1));
         assert_matches!(decide(&round), JoinDecision::RequestId(members) if members == [0]);

@@ -384,7 +384,8 @@ fn write_succeeds_at_any_node_and_leaves_no_timer() {
     for node_index in 0..3 {
         cluster.start_put(node_index, MAIN, "a");
         // The empty store is at revision 1, so the first put gets revision 2.
-        assert_matches!(cluster.next_result(), Ok(CommandResult::Put { revision, .. }) if revision == node_index as u64 + 2
+        assert_matches!(
+            cluster.next_result(), Ok(CommandResult::Put { revision, .. }) if revision == node_index as u64 + 2
         );
     }
     cluster.step();

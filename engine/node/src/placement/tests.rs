@@ -163,7 +163,8 @@ fn rejected_startup_range_does_not_block_the_next() {
             .map(|range| &range.name)
             .eq(["a", "c"])
     );
-    assert_matches!(&harness.outputs[..], [PlacementOutput::RangeNotAdded(reason)] if reason.contains("overlaps")
+    assert_matches!(
+        &harness.outputs[..], [PlacementOutput::RangeNotAdded(reason)] if reason.contains("overlaps")
     );
 }
 

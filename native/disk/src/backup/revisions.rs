@@ -147,7 +147,7 @@ mod tests {
     use super::*;
     use crate::backup::SavedRange;
 
-    const NOW: Duration = Duration::from_secs(1_800_000_000);
+    const NOW: Duration = Duration::from_hours(500000);
 
     /// The revision at which a store that was saved at `revision` continues, if it is restored at
     /// the Unix time `now`.

@@ -141,7 +141,8 @@ fn failure_is_reported_to_every_group_and_not_retried() {
     let (_range, range_reports) = queue(&flusher, RANGE);
     main.write(write(1));
     let failed = next(&main_reports);
-    assert_matches!(&failed, DiskReport::Failed { seq: WriteSeq(1), error } if error.contains("sync")
+    assert_matches!(
+        &failed, DiskReport::Failed { seq: WriteSeq(1), error } if error.contains("sync")
     );
     assert_matches!(next(&range_reports), DiskReport::Failed { .. });
     let calls = files.calls();

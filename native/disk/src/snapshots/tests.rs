@@ -520,7 +520,8 @@ fn s7_invalid_snapshot_is_never_staged() {
     let mut corrupt = state.clone();
     corrupt[90] ^= 4;
     assert_eq!(harness.exchange(TERM, &meta, 0, &corrupt), Ack::Partial(0));
-    assert_matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("in transit")
+    assert_matches!(
+        harness.report(), SnapshotEvent::Warning(message) if message.contains("in transit")
     );
     // The hash is right, but the content is not a state.
     let mut other = meta.clone();
@@ -534,7 +535,8 @@ fn s7_invalid_snapshot_is_never_staged() {
     let mut short = meta.clone();
     short.last.index = Index(39);
     assert_eq!(harness.exchange(TERM, &short, 0, &state), Ack::Partial(0));
-    assert_matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("newer than")
+    assert_matches!(
+        harness.report(), SnapshotEvent::Warning(message) if message.contains("newer than")
     );
     // An oversized snapshot is ignored, and a valid one is still accepted afterwards.
     let huge = SnapshotMeta {

@@ -271,7 +271,10 @@ fn acknowledged_last_record_is_not_truncated() {
         );
     }
     files.remove(&name).unwrap();
-    assert_matches!(open(&files, ONE_FILE), Err(WalError::Unrecoverable { .. }));
+    assert!(matches!(
+        open(&files, ONE_FILE),
+        Err(WalError::Unrecoverable { .. })
+    ));
 }
 
 /// Flips one bit in each byte in turn, and also erases the watermark. Recovery may then mistake the
@@ -432,7 +435,8 @@ fn wal_of_another_node_is_rejected() {
     let error = Wal::open(files, other, SMALL)
         .err()
         .expect("opening should fail");
-    assert_matches!(error, WalError::Foreign { found } if found == OWNER,
+    assert_matches!(
+        error, WalError::Foreign { found } if found == OWNER,
         "{error}"
     );
 }

@@ -140,8 +140,7 @@ async fn oversized_response_is_rejected() {
                   01234567890123456789012345678901234567890123456789012345678901234567890";
     let address = server(response, KEEP_OPEN).await;
     let error = get(&Client::default(), address).await.unwrap_err();
-    assert_matches!(error, ClientError::TooLarge { limit, .. } if limit == BODY_LIMIT
-    );
+    assert_matches!(error, ClientError::TooLarge { limit, .. } if limit == BODY_LIMIT);
 }
 
 #[test]

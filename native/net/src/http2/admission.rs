@@ -134,7 +134,6 @@ impl Permit<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::assert_matches;
 
     #[test]
     fn renewals_pass_queued_watches() {
@@ -142,10 +141,10 @@ mod tests {
         let enter = |method, path| admission.enter(Some(Route::of(method, path)), &[]).unwrap();
         let watches = (0..=HTTP2_REQUESTS_OF_CONNECTION).map(|_| enter("GET", "/v1/watch"));
         let watches = Vec::from_iter(watches);
-        assert_matches!(watches.last(), Some(Ticket::Queued(..)));
-        assert_matches!(enter("GET", "/v1/leases/7"), Ticket::Queued(..));
+        assert!(matches!(watches.last(), Some(Ticket::Queued(..))));
+        assert!(matches!(enter("GET", "/v1/leases/7"), Ticket::Queued(..)));
         for path in ["/v1/leases/7", "/v3/lease/keepalive"] {
-            assert_matches!(enter("POST", path), Ticket::Admitted(_));
+            assert!(matches!(enter("POST", path), Ticket::Admitted(_)));
         }
     }
 }

@@ -249,7 +249,8 @@ async fn corrupt_snapshot_is_never_sent_in_full() {
         }
         let link = harness.peers.links.find(NodeId(2)).unwrap();
         for frame in link.bulk().drain(..) {
-            assert_matches!(decode(&frame), Ok(Incoming::Chunk(chunk)) if meta.bytes > chunk.offset + chunk.bytes.len() as u64
+            assert_matches!(
+                decode(&frame), Ok(Incoming::Chunk(chunk)) if meta.bytes > chunk.offset + chunk.bytes.len() as u64
             );
         }
     }

@@ -31,8 +31,7 @@ fn writes_reads_and_stops() {
     let found = harness.get();
     // Revision 1 is the empty store, and a leader read has no age.
     assert_eq!((found.revision, found.term, found.age_ms), (2, 1, None));
-    assert_matches!(found.result, QueryResult::Range(Ok(found)) if *found.items[0].value == *b"1"
-    );
+    assert_matches!(found.result, QueryResult::Range(Ok(found)) if *found.items[0].value == *b"1");
     harness.inbox.push_event(PriorityEvent::Stop);
     assert!(harness.end().is_ok());
 }
@@ -65,7 +64,8 @@ fn observed_events_link_to_their_causes() {
         .collect();
     // The boot event is retained, although nobody had subscribed when it happened.
     let booted = &events[0].event;
-    assert_matches!(booted.kind, Kind::Booted { term: Term(0), last, .. } if last.index == Index(1),
+    assert_matches!(
+        booted.kind, Kind::Booted { term: Term(0), last, .. } if last.index == Index(1),
         "{booted:?}"
     );
     assert_eq!((booted.cause, booted.term), (Cause::Boot, Term(0)));

@@ -275,7 +275,8 @@ mod tests {
             .find(|item| item.age == age)
             .unwrap()
             .item;
-        assert_matches!(item, SupervisorEvent::Processes { nodes, .. } if nodes[1].condition == NodeCondition::Crashed
+        assert_matches!(
+            item, SupervisorEvent::Processes { nodes, .. } if nodes[1].condition == NodeCondition::Crashed
         );
     }
 }

@@ -249,7 +249,8 @@ mod tests {
             add_node(&view, Capabilities::SIMULATED)[0],
             Action::Intervene(SimAction::Join(5))
         );
-        assert_matches!(&add_node(&view, Capabilities::SIMULATED)[1], Action::Toast(text) if text.contains("S5")
+        assert_matches!(
+            &add_node(&view, Capabilities::SIMULATED)[1], Action::Toast(text) if text.contains("S5")
         );
     }
 }

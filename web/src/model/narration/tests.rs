@@ -532,7 +532,8 @@ fn a_step_that_repeats_its_row_is_marked() {
     let row = Run::of(default_setup()).rows().pop().unwrap();
     let repeats = row.steps.iter().filter(|step| row.is_repeated_by(step));
     let repeats = Vec::from_iter(repeats.map(|step| &step.text));
-    assert_matches!(repeats[..], [text] if text.starts_with("S5 wins term 1 with"),
+    assert_matches!(
+        repeats[..], [text] if text.starts_with("S5 wins term 1 with"),
         "{row:#?}"
     );
 }

@@ -103,7 +103,8 @@ impl Cluster {
     fn assert_bob_is_rejected(&mut self, node: usize) {
         for (request, rejection) in guarded_requests() {
             self.begin_as_bob(node, request);
-            assert_matches!(self.next_result(), Err(AttemptError::Replied(reply)) if reply == rejection
+            assert_matches!(
+                self.next_result(), Err(AttemptError::Replied(reply)) if reply == rejection
             );
         }
     }

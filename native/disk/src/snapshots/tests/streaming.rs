@@ -79,7 +79,8 @@ fn snapshot_leaves_half_the_reserve_free() {
         let needed = RESERVE_BYTES / 2 + store.encode().len() as u64;
         harness.files.set_space(Some(needed - 1));
         harness.snapshots.take(meta.clone(), store.clone());
-        assert_matches!(harness.report(), SnapshotEvent::Failed(err) if err.to_string().contains("not enough space")
+        assert_matches!(
+            harness.report(), SnapshotEvent::Failed(err) if err.to_string().contains("not enough space")
         );
         assert_eq!(harness.files.used(), 0);
         let calls = harness.files.calls();

@@ -47,8 +47,7 @@ fn disk_failure_stops_the_node() {
     assert_matches!(harness.put("2"), WriteOutcome::Unknown);
     assert!(progress.written() > progress.synced());
     let end = harness.end();
-    assert_matches!(&end, Err(NodeError::Disk(reason)) if reason.contains("wants this call")
-    );
+    assert_matches!(&end, Err(NodeError::Disk(reason)) if reason.contains("wants this call"));
 }
 
 /// Loading the snapshot and replaying the rest of the log reproduces the store.

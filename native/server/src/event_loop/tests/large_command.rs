@@ -94,7 +94,8 @@ fn large_commands_execute_once_and_in_order() {
         count: BATCH_KEYS * batches + 1,
         previous: Vec::new(),
     };
-    assert_matches!(&results[1], CommandResult::Transaction { results, .. } if *results == [deleted]
+    assert_matches!(
+        &results[1], CommandResult::Transaction { results, .. } if *results == [deleted]
     );
     assert_eq!(
         results[2],

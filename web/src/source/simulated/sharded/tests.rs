@@ -105,7 +105,8 @@ fn the_feed_reports_a_background_write_to_the_users_key_once() {
         .iter()
         .filter(|line| line.text.contains("also writes"));
     let reports = Vec::from_iter(reports.map(|line| &line.text));
-    assert_matches!(reports[..], [text] if text.contains("pen"),
+    assert_matches!(
+        reports[..], [text] if text.contains("pen"),
         "{reports:?}"
     );
 }

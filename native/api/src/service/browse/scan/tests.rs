@@ -218,7 +218,8 @@ fn versions_span_deletions_back_to_compaction() {
     // `k` is listed as deleted, with its last value.
     let deleted = |store: &Store, keys| page(store, &[keys], &listing(Show::Deleted, "")).items;
     let gone = &deleted(&store, Keys::all())[..];
-    assert_matches!(gone, [entry] if entry.deleted == Some(11) && entry.value.as_deref() == Some("c")
+    assert_matches!(
+        gone, [entry] if entry.deleted == Some(11) && entry.value.as_deref() == Some("c")
     );
     assert_eq!(deleted(&store, Keys::prefix(b"o")), []);
 
