@@ -46,7 +46,7 @@ fn run_in(dir: &Path, cluster: &Cluster, line: &str) -> Output {
 }
 
 fn stderr_of(output: &Output) -> String {
-    String::from_utf8_lossy_owned(output.stderr)
+    String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 #[test]
