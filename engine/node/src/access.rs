@@ -8,7 +8,7 @@
 mod grants;
 mod permissions;
 
-pub use permissions::{Caller, Permission, Permissions};
+pub use permissions::{Caller, Permission, Permissions, ValidUntil};
 
 use grants::GrantCache;
 use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
@@ -210,7 +210,7 @@ impl Access {
     pub fn root(&self) -> Caller {
         let root = self.users.get(ROOT).filter(|_| self.enabled);
         root.map_or(Caller::Anonymous, |root| {
-            Caller::User(ROOT.into(), root.since)
+            Caller::without_password(ROOT.into(), root.since)
         })
     }
 

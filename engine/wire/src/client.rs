@@ -21,7 +21,7 @@ pub const HEADER_TERM: &str = "raftwerk-term";
 pub const HEADER_AGE: &str = "raftwerk-age-ms";
 /// For watches and leases: the cluster ID. Any other cluster rejects a request that carries it.
 pub const HEADER_CLUSTER: &str = "raftwerk-cluster";
-/// For granted and renewed leases: a token that is valid only for that lease, and survives a password change.
+/// For granted and renewed leases: a token that is valid only for that lease, and survives a password change, unless it stems from the password of `root`.
 pub const HEADER_LEASE_TOKEN: &str = "raftwerk-lease-token";
 /// For backups: the number of possibly committed log entries that the backup omits.
 pub const HEADER_OMITTED: &str = "raftwerk-omitted-entries";

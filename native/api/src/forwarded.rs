@@ -191,7 +191,10 @@ async fn perform(
     origin: RequestContext<'_>,
     request: ForwardedRequest,
 ) -> Result<ForwardedResponse, ApiError> {
-    let head = decode_head(main, &request)?;
+    let mut head = decode_head(main, &request)?;
+    if let Caller::User(.., until) = &mut head.caller {
+        *until = head.valid_until;
+    }
     catch_up(main, head.settings).await?;
     let origin = RequestContext {
         caller: &head.caller,

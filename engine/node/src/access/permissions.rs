@@ -15,14 +15,58 @@ pub enum Caller {
     /// No credentials. Accepted only while authentication is disabled.
     #[default]
     Anonymous,
-    /// A user name, and the revision at which the password that it logged in with was set. The
-    /// caller stays valid when the password changes, so that running work continues.
-    User(String, u64),
+    /// A user name, the revision at which the password that it logged in with was set, and how long
+    /// the caller is valid. Nodes of 0.11.0 read only the first two, so a forwarded request has the
+    /// last in a field of its own.
+    User(String, u64, #[serde(skip)] ValidUntil),
     /// The node itself, or the `raftwerk play` process that started it.
     Supervisor,
 }
 
+/// The change to its user that ends a caller's access.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ValidUntil {
+    /// Running work continues after a password change.
+    #[default]
+    Deletion,
+    /// For a login with the password of `root`, who cannot be deleted.
+    PasswordChange,
+}
+
+impl ValidUntil {
+    /// Whether this is the default, which need not be sent.
+    #[must_use]
+    pub fn is_default(&self) -> bool {
+        *self == ValidUntil::default()
+    }
+}
+
 impl Caller {
+    /// A user who has logged in with the password that was set at revision `since`.
+    #[must_use]
+    pub fn with_password(name: String, since: u64) -> Caller {
+        let until = match name == ROOT {
+            true => ValidUntil::PasswordChange,
+            false => ValidUntil::Deletion,
+        };
+        Caller::User(name, since, until)
+    }
+
+    /// A user who has proved its identity without a password, such as with a client certificate.
+    #[must_use]
+    pub fn without_password(name: String, since: u64) -> Caller {
+        Caller::User(name, since, ValidUntil::Deletion)
+    }
+
+    /// The change to its user that ends this caller's access, if it has a user.
+    #[must_use]
+    pub fn valid_until(&self) -> ValidUntil {
+        match self {
+            Caller::User(.., until) => *until,
+            Caller::Anonymous | Caller::Supervisor => ValidUntil::default(),
+        }
+    }
+
     /// Whether the caller has no credentials.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
@@ -54,20 +98,25 @@ pub enum Permissions<'a> {
 type CheckResult = Result<(), AccessError>;
 
 impl Access {
-    /// The user that a caller was authenticated as, unless it has been deleted. `since` is the
+    /// The user that a caller was authenticated as, unless the caller has expired. `since` is the
     /// revision at which the caller's password was set. It tells this user from a deleted one of
     /// the same name.
-    fn user_of(&self, name: &str, since: u64) -> Option<(&String, &User)> {
+    fn user_of(&self, name: &str, since: u64, until: ValidUntil) -> Option<(&String, &User)> {
         let (name, user) = self.users.get_key_value(name)?;
         // The user was added at `first_since`, and its password was last set at `user.since`.
-        let lifetime = user.first_since.unwrap_or(user.since)..=user.since;
-        lifetime.contains(&since).then_some((name, user))
+        let oldest = match until {
+            ValidUntil::Deletion => user.first_since.unwrap_or(user.since),
+            ValidUntil::PasswordChange => user.since,
+        };
+        (oldest..=user.since)
+            .contains(&since)
+            .then_some((name, user))
     }
 
     /// Whether a caller was authenticated since its password last changed.
     #[must_use]
     pub fn has_current_password(&self, caller: &Caller) -> bool {
-        matches!(caller, Caller::User(name, since)
+        matches!(caller, Caller::User(name, since, _)
             if self.users.get(name).is_some_and(|user| user.since == *since))
     }
 
@@ -75,13 +124,13 @@ impl Access {
     ///
     /// # Errors
     ///
-    /// The caller is anonymous, or its user was deleted.
+    /// The caller is anonymous, or no longer valid ([`ValidUntil`]).
     pub fn permissions(&self, caller: &Caller) -> Result<Permissions<'_>, AccessError> {
         let user = match caller {
             _ if !self.enabled => return Ok(Permissions::All),
             Caller::Supervisor => return Ok(Permissions::All),
             Caller::Anonymous => return Err(AccessError::Anonymous),
-            Caller::User(name, since) => self.user_of(name, *since),
+            Caller::User(name, since, until) => self.user_of(name, *since, *until),
         };
         let (name, user) = user.ok_or(AccessError::BadToken)?;
         let roles = &user.roles;
@@ -299,7 +348,7 @@ mod tests {
         let mut callers = Vec::new();
         for change in [&add, &rotate, &rotate] {
             access.change(change.clone()).unwrap();
-            callers.push(Caller::User("ada".into(), access.revision));
+            callers.push(Caller::with_password("ada".into(), access.revision));
         }
         for caller in &callers {
             assert!(access.permissions(caller).is_ok());
@@ -321,7 +370,7 @@ mod tests {
             enabled: true,
             ..Access::default()
         };
-        let ada = Caller::User("ada".into(), 1);
+        let ada = Caller::with_password("ada".into(), 1);
         for (change, may_write_key) in [
             (Change::AddUser("ada".into(), None), false),
             (Change::AddRole("app".into()), false),
@@ -394,5 +443,14 @@ mod tests {
             let allowed = Permissions::Only("ada", Grants::of(&permissions).into()).keys(PermissionType::Read, &keys);
             prop_assert_eq!(allowed.is_ok(), (first..first + length).all(covered));
         }
+    }
+
+    /// Nodes of 0.11.0 read this form in forwarded requests and lease tickets.
+    #[test]
+    fn caller_is_sent_as_a_name_and_a_revision() {
+        let sent = serde_json::to_string(&Caller::with_password(ROOT.into(), 7)).unwrap();
+        assert_eq!(sent, r#"{"User":["root",7]}"#);
+        let received: Caller = serde_json::from_str(&sent).unwrap();
+        assert_eq!(received, Caller::without_password(ROOT.into(), 7));
     }
 }

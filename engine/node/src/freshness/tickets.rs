@@ -254,7 +254,7 @@ mod tests {
         });
         LeaseTicket::new(
             id,
-            Caller::User(name.into(), access().users[name].since),
+            Caller::with_password(name.into(), access().users[name].since),
             &command,
         )
     }

@@ -89,7 +89,7 @@ impl AuditLog {
         let name = match caller {
             // A joining node's certificate counts as the user `root`.
             _ if remote.is_node => "a node".to_string(),
-            Caller::User(name, _) => format!("user {}", quoted(name)),
+            Caller::User(name, ..) => format!("user {}", quoted(name)),
             Caller::Anonymous => "anonymous".to_string(),
             Caller::Supervisor => "raftwerk play".to_string(),
         };
@@ -97,7 +97,7 @@ impl AuditLog {
             log: Arc::clone(self),
             name,
             user: match caller {
-                Caller::User(name, _) if !remote.is_node => Some(name.clone()),
+                Caller::User(name, ..) if !remote.is_node => Some(name.clone()),
                 _ => None,
             },
             address: remote.address,

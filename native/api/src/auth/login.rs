@@ -7,7 +7,8 @@
 //!
 //! A password change invalidates the old password and its logins, but not a [`Caller`] that was already
 //! authenticated. Applications' streams therefore continue, as do the tokens for work in progress:
-//! proxy tokens and lease tokens (`lease_token`).
+//! proxy tokens and lease tokens (`lease_token`). The exception is `root`, who cannot be deleted: its
+//! new password ends everything that the old one has started ([`Caller::with_password`]).
 
 mod queue;
 pub(crate) mod secrets;
@@ -190,7 +191,8 @@ impl Authenticator {
                     AccessError::Denied(format!("the certificate's user {name:?} does not exist"))
                 };
                 let user = access.users.get(&name).ok_or_else(unknown)?;
-                Ok(Caller::User(name, user.since)).inspect(|caller| record(caller, from))
+                Ok(Caller::without_password(name, user.since))
+                    .inspect(|caller| record(caller, from))
             }
             Credentials::Token(token) => self.check_token(access, &token),
             // The password may have been cached for a client at another address.
@@ -260,7 +262,7 @@ impl Authenticator {
         token(access, caller, node_token_expiry(), Purpose::Login)
     }
 
-    /// A token that stays valid when the user's password changes. This node uses it to continue
+    /// A token that a password change ends only if it ends `caller`. This node uses it to continue
     /// work that has already been admitted, such as an open watch, at another node.
     ///
     /// # Errors
@@ -302,7 +304,7 @@ impl Authenticator {
         let (matches, _permit) =
             hash(permit, move || secrets::matches(&password, &plaintext)).await?;
         if matches {
-            return Ok(self.cache_insert(key, Caller::User(name, user.since)));
+            return Ok(self.cache_insert(key, Caller::with_password(name, user.since)));
         }
         self.remember_rejected(attempt, now());
         Err(AccessError::BadPassword)
@@ -384,12 +386,14 @@ fn token(
     purpose: Purpose,
 ) -> Result<String, AccessError> {
     match caller {
-        Caller::User(name, since) => Ok(secrets::token(access, name, *since, expiry, purpose)),
+        Caller::User(name, since, until) => Ok(secrets::token(
+            access, name, *since, *until, expiry, purpose,
+        )),
         Caller::Anonymous | Caller::Supervisor => Err(AccessError::NotEnabled),
     }
 }
 
-/// The user and purpose of a correctly signed token, unless it has expired or its user was deleted.
+/// The user and purpose of a correctly signed token, unless it or its caller has expired.
 fn valid_token(access: &Access, token: &str) -> Option<(Caller, Purpose)> {
     let (caller, expiry, purpose) = secrets::read_token(access, token)?;
     (now() < expiry && access.permissions(&caller).is_ok()).then_some((caller, purpose))

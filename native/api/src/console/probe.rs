@@ -59,7 +59,7 @@ pub(crate) async fn probe(
         Login {
             disconnected: disconnected.map(|member| member.id).collect(),
             user: match caller {
-                Caller::User(name, _) => Some(name),
+                Caller::User(name, ..) => Some(name),
                 Caller::Anonymous | Caller::Supervisor => None,
             },
             token: token

@@ -104,7 +104,7 @@ pub async fn cluster_stats_handler(
         hidden: !may_see_names,
         cluster: Some(sampler.node.cluster.clone()),
         user: match &viewer {
-            Some(Caller::User(name, _)) => Some(name.clone()),
+            Some(Caller::User(name, ..)) => Some(name.clone()),
             _ => None,
         },
         ..from_settings(&settings, may_see_names)

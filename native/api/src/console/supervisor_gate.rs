@@ -169,7 +169,7 @@ pub async fn console_token(
     let login = Login {
         token: token.map(|token| Token { token, seconds }),
         user: match caller {
-            Caller::User(name, _) => Some(name),
+            Caller::User(name, ..) => Some(name),
             Caller::Anonymous | Caller::Supervisor => None,
         },
     };

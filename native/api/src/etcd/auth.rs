@@ -83,7 +83,7 @@ pub async fn user(
     request: pb::AuthUserGetRequest,
 ) -> Result<pb::AuthUserGetResponse, Status> {
     let (header, settings) = latest_settings(&call).await?;
-    if !matches!(&call.caller, Caller::User(name, _) if *name == request.name) {
+    if !matches!(&call.caller, Caller::User(name, ..) if *name == request.name) {
         settings.access.permissions(&call.caller)?.root()?;
     }
     let user = settings.access.users.get(&request.name);
@@ -105,7 +105,7 @@ pub async fn role(
             .get(name)
             .is_some_and(|user| user.roles.contains(role))
     };
-    if !matches!(&call.caller, Caller::User(name, _) if has_role(name)) {
+    if !matches!(&call.caller, Caller::User(name, ..) if has_role(name)) {
         access.permissions(&call.caller)?.root()?;
     }
     let permissions = access.roles.get(role).ok_or(AccessError::NoSuchRole)?;

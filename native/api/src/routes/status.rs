@@ -49,7 +49,7 @@ pub(crate) async fn cluster(
     if request.headers.contains_key("x-requested-with") {
         let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
         let presented = credentials(Route::Status, &request.headers, remote);
-        if let Ok(Caller::User(name, _)) = users.identify(presented, RequiredAccess::User).await {
+        if let Ok(Caller::User(name, ..)) = users.identify(presented, RequiredAccess::User).await {
             status.user = Some(name);
         }
     }

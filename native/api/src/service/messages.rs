@@ -8,7 +8,7 @@ use bytes::Bytes;
 use raftwerk_channels::call::{EncodeHead, TrafficClass};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::Range;
-use raftwerk_node::access::Caller;
+use raftwerk_node::access::{Caller, ValidUntil};
 use raftwerk_node::freshness::LeaseTicket;
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::ids::NodeId;
@@ -20,6 +20,9 @@ use std::borrow::Cow;
 pub struct ForwardedHead {
     /// The client, as identified by the sending node.
     pub caller: Caller,
+    /// The part of `caller` that its JSON omits.
+    #[serde(default, skip_serializing_if = "ValidUntil::is_default")]
+    pub valid_until: ValidUntil,
     /// The sender's settings revision, if authentication is enabled there.
     pub settings: Option<u64>,
     /// Whether the client selected the group itself, as opposed to being routed by key.

@@ -1,5 +1,5 @@
 //! A password change invalidates logins, but not established watches, lease renewals or lock
-//! waiters.
+//! waiters, except those of `root`.
 
 use super::lagging::{GROUPS, LAGGING_NODE, change_access, log_in, sharded};
 use crate::common::grpc::{pb, response, watch_key_request};
@@ -141,6 +141,54 @@ async fn running_work_survives_a_password_change() {
         // waiter.
         assert_eq!(token_client.delete(&held_path).await.status, 204);
         response::<LockResponse>(&mut waiter).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_root_password_ends_running_work() {
+    let cluster = &sharded().await;
+    change_access(cluster, json!({"do": "enable"})).await;
+    for group in &GROUPS {
+        // One node forwards the work that the other serves.
+        for node in [1, LAGGING_NODE] {
+            let root = group.client(cluster, node, &log_in(cluster, "root").await);
+            let prefix = group.allowed_prefix;
+            let mut http_watch = root.watch(&format!("key={prefix}")).await;
+            let mut etcd_watch = root
+                .grpc("etcdserverpb.Watch/Watch", watch_key_request(prefix))
+                .await;
+            assert!(
+                !response::<pb::WatchResponse>(&mut etcd_watch)
+                    .await
+                    .canceled
+            );
+            let (lease, token) = grant(&root).await;
+            let lease_path = format!("/v1/leases/{lease}");
+            let token_client = group.client(cluster, node, &token);
+            assert_eq!(token_client.post(&lease_path, "").await.status, 200);
+            let keep_alive = root.try_grpc("etcdserverpb.Lease/LeaseKeepAlive").await;
+            let (mut requests, mut responses) = keep_alive.unwrap();
+            let mut renew = async || {
+                let request = pb::LeaseKeepAliveRequest { id: lease };
+                requests.send(&request.encode_to_vec()).await;
+                responses.next().await.is_ok()
+            };
+            assert!(renew().await);
+
+            let change = json!({"do": "set_password", "user": "root", "password": "pw"});
+            change_access(cluster, change).await;
+            let key_path = format!("/v1/kv/{prefix}");
+            group
+                .send_as_root(cluster, "PUT", &key_path, "rotated")
+                .await;
+            let ended: pb::WatchResponse = response(&mut etcd_watch).await;
+            assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
+            while let Ok(Some(chunk)) = timeout(TIMEOUT, http_watch.next()).await.unwrap() {
+                assert!(!String::from_utf8_lossy(&chunk).contains("rotated"));
+            }
+            assert_eq!(token_client.post(&lease_path, "").await.status, 401);
+            assert!(!renew().await);
+        }
     }
 }
 

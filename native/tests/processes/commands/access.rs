@@ -78,6 +78,36 @@ fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
 }
 
 #[test]
+fn root_keeps_its_lock_if_its_password_file_has_the_new_password() {
+    let cluster = cluster_with_auth();
+    let file = cluster.scratch_file();
+    std::fs::write(&file, "a:b").unwrap();
+    let as_root_with_file = |line: &str| {
+        let mut command = command(&cluster, &[1], &Vec::from_iter(line.split(' ')));
+        command
+            .args(["--user", "root", "--password-file"])
+            .arg(&file);
+        command
+    };
+    let holder = Running::start(as_root_with_file("lock job --ttl 8"));
+    let key = holder.line();
+    let args = ["lock", "stolen", "--ttl", "8", "--user", "root:a:b"];
+    let thief = Running::start(command(&cluster, &[1], &args));
+    thief.line();
+    std::fs::write(&file, "new").unwrap();
+    as_root(&cluster, "access set-password root new");
+    assert_ne!(thief.wait_for_exit(), Some(0));
+    // The thief's lease is the younger one, so the holder has renewed its own when that expires.
+    let exists = |key: &str| code(&as_root_with_file(&format!("get {key}")).output().unwrap()) == 0;
+    wait_blocking("the thief's lease has expired", || {
+        let listed = as_root_with_file("list stolen/").output().unwrap();
+        let is_gone = !String::from_utf8_lossy(&listed.stdout).contains("stolen/");
+        (listed.status.success() && is_gone).then_some(())
+    });
+    assert!(exists(&key));
+}
+
+#[test]
 fn a_rejected_keep_alive_reports_the_error_and_exits() {
     let cluster = cluster_with_auth();
     for (user, change) in [("ada", "delete-user ada"), ("bob", "revoke bob root")] {

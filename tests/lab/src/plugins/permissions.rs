@@ -153,7 +153,7 @@ impl Permissions {
     fn bob(&self) -> Option<Caller> {
         let access = &self.history.settings().access;
         let user = access.users.get(BOB).filter(|_| access.enabled)?;
-        Some(Caller::User(BOB.into(), user.since))
+        Some(Caller::with_password(BOB.into(), user.since))
     }
 
     /// Marks the last permission change as acknowledged, unless it still waits for a range.

@@ -287,6 +287,6 @@ pub(super) fn is_allowed_by(
     check: impl Fn(Permissions) -> Result<(), AccessError>,
 ) -> bool {
     let since = access.users.get(USER).map_or(0, |user| user.since);
-    let permissions = access.permissions(&Caller::User(USER.into(), since));
+    let permissions = access.permissions(&Caller::with_password(USER.into(), since));
     permissions.and_then(check).is_ok()
 }

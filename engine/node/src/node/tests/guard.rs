@@ -13,7 +13,7 @@ use std::assert_matches;
 const LEASE: i64 = 7;
 
 fn bob() -> access::Caller {
-    access::Caller::User("bob".into(), 1)
+    access::Caller::with_password("bob".into(), 1)
 }
 
 /// A put that attaches `key` to the lease.

@@ -42,7 +42,7 @@ impl Logins {
     /// Every request with a password or a certificate calls this, so a known address costs only a
     /// lookup.
     pub fn record_success(&self, access: &Access, caller: &Caller, from: Option<IpAddr>) {
-        if let (Caller::User(name, since), Some(from)) = (caller, from)
+        if let (Caller::User(name, since, _), Some(from)) = (caller, from)
             && let Some(line) = self.success(access, name, *since, from, Instant::now)
         {
             line.log();

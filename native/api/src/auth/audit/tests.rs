@@ -17,7 +17,7 @@ fn open(log: &Arc<AuditLog>, actions: Vec<Action>) -> Entry {
         is_node: false,
         may_use_node_routes: false,
     };
-    log.open(&Caller::User("ada".into(), 1), &remote, actions)
+    log.open(&Caller::with_password("ada".into(), 1), &remote, actions)
 }
 
 /// The entry's lines, without the part that names the client.

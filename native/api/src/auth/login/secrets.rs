@@ -2,7 +2,7 @@
 
 use crate::auth::lease_token::LeaseToken;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
-use raftwerk_node::access::{Access, Caller, Password, Secret};
+use raftwerk_node::access::{Access, Caller, Password, ROOT, Secret, ValidUntil};
 use ring::hmac;
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use std::num::NonZeroU32;
@@ -108,11 +108,15 @@ pub(super) enum Purpose {
     /// Any request, until the user's password changes.
     Login,
     /// A request that one node makes to another, for work that is already running or for a client
-    /// with a certificate. Such a token survives a password change, and is never given to a client.
+    /// with a certificate. Such a token is valid as long as its caller, and is never given to a client.
     Proxy,
     /// Only the requests that keep one lease's work running.
     Lease(LeaseToken),
 }
+
+/// Ends the claim of a token for `root` that no password has led to, so that it survives a password
+/// change. Nodes of 0.11.0 ignore this part.
+const WITHOUT_PASSWORD: &str = ".certificate";
 
 /// Creates a token that all nodes accept until `expiry`, in milliseconds since the Unix epoch.
 /// `since` is the revision at which the user's password was set.
@@ -120,16 +124,20 @@ pub(super) fn token(
     access: &Access,
     name: &str,
     since: u64,
+    until: ValidUntil,
     expiry: u128,
     purpose: Purpose,
 ) -> String {
     let fields = format!("{}.{since}.{expiry}", BASE64.encode(name));
-    let claim = match purpose {
+    let mut claim = match purpose {
         Purpose::Login => format!("token.{fields}"),
         Purpose::Proxy => format!("token.{fields}.proxy"),
         Purpose::Lease(LeaseToken::Renewal(lease)) => format!("renewal.{fields}.{lease}"),
         Purpose::Lease(LeaseToken::Holder(lease)) => format!("holder.{fields}.{lease}"),
     };
+    if name == ROOT && until == ValidUntil::Deletion && purpose != Purpose::Login {
+        claim += WITHOUT_PASSWORD;
+    }
     format!("{claim}.{}", sign(&access.secret, &claim))
 }
 
@@ -142,7 +150,10 @@ pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, 
     let prefix = parts.next()?;
     let name = String::from_utf8(BASE64.decode(parts.next()?).ok()?).ok()?;
     let since = parts.next()?.parse().ok()?;
-    let caller = Caller::User(name, since);
+    let caller = match claim.ends_with(WITHOUT_PASSWORD) {
+        true => Caller::without_password(name, since),
+        false => Caller::with_password(name, since),
+    };
     let expiry = parts.next()?.parse().ok()?;
     let purpose = match (prefix, parts.next()) {
         ("token", None) => Purpose::Login,
@@ -178,7 +189,7 @@ fn feistel(
     rounds: impl Iterator<Item = u32>,
 ) -> u64 {
     // Without a user, there is no key, so the ID is used as it is.
-    let Caller::User(name, _) = caller else {
+    let Caller::User(name, ..) = caller else {
         return number;
     };
     let key = key(&access.secret);

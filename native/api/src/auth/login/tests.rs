@@ -25,14 +25,10 @@ async fn token_is_invalidated_by_expiry_password_or_secret() {
             .identify(access, Credentials::Token(token.into()))
             .await
     };
-    let password_revision = 1;
-    let expiring_at =
-        |millis| secrets::token(&access, ROOT, password_revision, millis, Purpose::Login);
+    let root = Caller::with_password(ROOT.into(), 1);
+    let expiring_at = |millis| super::token(&access, &root, millis, Purpose::Login).unwrap();
     let token = expiring_at(u128::MAX);
-    assert_eq!(
-        identify(&access, &token).await,
-        Ok(Caller::User(ROOT.into(), password_revision))
-    );
+    assert_eq!(identify(&access, &token).await, Ok(root.clone()));
     let expired = expiring_at(7);
     // Editing the expiry breaks the signature.
     let prolonged = expired.replace(".7.", ".99999999999999.");
@@ -55,7 +51,7 @@ fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
     let mut access = enabled();
     let logins = Authenticator::new(None);
     access.change(Change::AddUser("ada".into(), None)).unwrap();
-    let ada = Caller::User("ada".into(), access.revision);
+    let ada = Caller::with_password("ada".into(), access.revision);
     let proxy = Authenticator::proxy_token(&access, &ada).unwrap();
     let relayed = |credentials| Authenticator::relay_token(&access, &ada, &credentials).unwrap();
     let lease = logins.lease_token(&access, &ada, LeaseToken::Holder(7), /* seconds */ 5);
@@ -89,6 +85,42 @@ fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
 }
 
 #[tokio::test]
+async fn new_root_password_ends_the_old_ones_work_but_not_a_certificates() {
+    let mut access = enabled();
+    let logins = Authenticator::new(None);
+    let set_password = |text| Change::SetPassword(ROOT.into(), secrets::new_password(text));
+    access.change(set_password("old")).unwrap();
+    for (credentials, survives) in [
+        (
+            Credentials::Password(ROOT.into(), "old".into(), None),
+            false,
+        ),
+        (Credentials::Certificate(ROOT.into(), None), true),
+    ] {
+        let root = logins.identify(&access, credentials).await.unwrap();
+        let proxy = Credentials::Token(Authenticator::proxy_token(&access, &root).unwrap());
+        let lease_token = |caller| {
+            let token = logins.lease_token(&access, caller, LeaseToken::Holder(7), 5);
+            Credentials::Token(token.unwrap())
+        };
+        // A renewal with a lease token returns the next token.
+        let (holder, _) = lease_token(&root).lease_token(&access).unwrap();
+        let renewed = lease_token(&holder);
+        let validity = |access: &Access| {
+            [
+                access.permissions(&root).is_ok(),
+                logins.recognize(access, proxy.clone()).is_ok(),
+                renewed.lease_token(access).is_some(),
+            ]
+        };
+        assert_eq!(validity(&access), [true; 3]);
+        let mut changed = access.clone();
+        changed.change(set_password("new")).unwrap();
+        assert_eq!(validity(&changed), [survives; 3]);
+    }
+}
+
+#[tokio::test]
 async fn rejected_password_works_once_it_is_set() {
     let mut access = enabled();
     let logins = Authenticator::new(None);
@@ -110,7 +142,7 @@ proptest! {
     #[test]
     fn session_id_decrypts_only_for_its_user(id in 1..1u64 << 52) {
         let access = enabled();
-        let [ada, bob] = ["ada", "bob"].map(|name| Caller::User(name.into(), 1));
+        let [ada, bob] = ["ada", "bob"].map(|name| Caller::with_password(name.into(), 1));
         let number = secrets::encrypt_session_id(&access, &ada, id);
         prop_assert!(number < 1 << 52);
         prop_assert_eq!(secrets::decrypt_session_id(&access, &ada, number), id);

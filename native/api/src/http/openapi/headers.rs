@@ -32,7 +32,7 @@ const OF_SUCCESS: [Header; 9] = [
     ("Raftwerk-Range", RangeName, &["/v1/kv", "/v1/txn", "/v1/leases", "/v1/sessions"], "The range to which the revision belongs, unless that is `main`"),
     ("Raftwerk-Age-Ms", Number, &["get /v1/kv"], "Upper bound on the age of a stale read, if known"),
     ("Raftwerk-Cluster", Text, &["/v1/watch", "/v1/leases"], "Cluster ID, for watches and leases. Send it back to detect a replaced cluster"),
-    ("Raftwerk-Lease-Token", Text, &["post /v1/leases"], "With authentication, a bearer token that keeps the granted or renewed lease alive. It survives a password change"),
+    ("Raftwerk-Lease-Token", Text, &["post /v1/leases"], "With authentication, a bearer token that keeps the granted or renewed lease alive. It survives a password change, unless it stems from the password of `root`"),
     ("Raftwerk-Omitted-Entries", Number, &["/v1/backup"], "Number of possibly committed log entries missing from a backup"),
 ];
 

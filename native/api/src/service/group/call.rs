@@ -155,6 +155,7 @@ impl GroupHandle {
         let auth_settings = settings.may_require_auth().then(|| settings.get());
         let head = ForwardedHead {
             caller: origin.caller.clone(),
+            valid_until: origin.caller.valid_until(),
             // The receiver first catches up with the users and roles of this revision.
             settings: auth_settings.map(|settings| settings.revision),
             names_range: origin.has_explicit_range,
