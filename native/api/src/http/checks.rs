@@ -41,6 +41,16 @@ pub(crate) fn required_access(route: Route, remote: Option<&Remote>) -> Required
     }
 }
 
+/// Whether a request has credentials for a route that needs them only on some connections. They are
+/// checked on all, or a wrong password would pass a test such as `raftwerk status --check`.
+fn has_optional_login(route: Route, request: &Parts) -> bool {
+    let header = request.headers.get(header::AUTHORIZATION);
+    // The handler of the statistics checks them itself, because it must work without a quorum.
+    route.policy().access != Access::Public
+        && route != Route::NodeStatistics
+        && header.is_some_and(|header| !header.is_empty())
+}
+
 /// A request extension that holds the revision of the settings (users and roles) by which this node
 /// identified the caller. Those settings may be outdated, so the request checks the revision as it
 /// executes.
@@ -126,7 +136,10 @@ pub(crate) async fn authenticate(
 ) -> Result<Request<Body>, ApiError> {
     let (mut request, body) = request.into_parts();
     let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
-    let required_access = required_access(route, remote);
+    let required_access = match required_access(route, remote) {
+        RequiredAccess::Public if has_optional_login(route, &request) => RequiredAccess::User,
+        required_access => required_access,
+    };
     if supervisor::is_from_supervisor(&request.headers) {
         request.extensions.insert(Caller::Supervisor);
     } else if detects_outdated_settings(route, &request)

@@ -3,14 +3,12 @@
 use crate::encoding::json::json;
 use crate::etcd::{Etcd, probes};
 use crate::http::call::HttpCall;
-use crate::http::checks::credentials;
 use crate::http::response::HttpResult;
 use crate::limits::{JSON_BODY_BYTES, READY_TIMEOUT};
 use crate::monitor::health;
 use crate::service::Requester;
 use crate::service::group::{GroupHandle, unresponsive};
 use crate::service::ranges::{range_gauges, range_metrics};
-use crate::service::users::{RequiredAccess, Users};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::request::Parts;
@@ -20,20 +18,14 @@ use raftwerk_channels::metrics::Scrape;
 use raftwerk_net::budget::{INBOUND, OUTBOUND};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
-use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
 use raftwerk_peers::seeds::PREFER_NO_WAIT;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::routes::Route;
 use std::sync::Arc;
 use tokio::time::timeout;
 
 /// `GET /v1/cluster`.
-pub(crate) async fn cluster(
-    State(main): State<Arc<GroupHandle>>,
-    State(users): State<Arc<Users>>,
-    request: Parts,
-) -> HttpResult {
+pub(crate) async fn cluster(State(main): State<Arc<GroupHandle>>, request: Parts) -> HttpResult {
     let (name, value) = PREFER_NO_WAIT;
     if !request
         .headers
@@ -44,14 +36,11 @@ pub(crate) async fn cluster(
         health::refresh_disk(&main.node).await;
     }
     let mut status = health::status(&main).await?;
-    // Nodes share this route, so the caller may not have been identified yet. That can cost a
-    // password hash, which only the console has a use for.
-    if request.headers.contains_key("x-requested-with") {
-        let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
-        let presented = credentials(Route::Status, &request.headers, remote);
-        if let Ok(Caller::User(name, ..)) = users.identify(presented, RequiredAccess::User).await {
-            status.user = Some(name);
-        }
+    // Only the console, which sends this header, has a use for the name.
+    if request.headers.contains_key("x-requested-with")
+        && let Some(Caller::User(name, ..)) = request.extensions.get()
+    {
+        status.user = Some(name.clone());
     }
     Ok(json(StatusCode::OK, &status))
 }

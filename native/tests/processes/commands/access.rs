@@ -294,3 +294,22 @@ fn status_tells_a_wrong_password_from_a_missing_one() {
     );
     cluster.expect_cli(&format!("status {client} --user root:right"), "status: 0");
 }
+
+#[test]
+fn status_checks_a_password_that_it_does_not_need() {
+    let cluster = cluster_with_auth();
+    as_root(&cluster, "access add-user ada pw");
+    // Any user may ask, and so may a probe without credentials.
+    for login in ["", "--user ada:pw", "--user root:a:b"] {
+        cluster.expect_cli(
+            &format!("status --check --endpoint @1 {login}"),
+            "status: 0",
+        );
+    }
+    let wrong = run(&cluster, &["status", "--check", "--user", "root:wrong"]);
+    assert!(!wrong.status.success());
+    assert!(String::from_utf8_lossy(&wrong.stderr).contains("password is wrong"));
+    cluster.expect_log(1, "log in: failed");
+    // An outdated password must not make a supervisor restart the node.
+    stdout_of(&cluster, &["health", "--user", "root:wrong"]);
+}
