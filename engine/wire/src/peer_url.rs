@@ -22,7 +22,7 @@ const MAX_AUTHORITY: usize = 260;
 /// The hint that ends most [`UrlError`] messages.
 const USAGE: &str = "expected the form http://host:port";
 
-/// Why a text is not a node URL.
+/// Why a text is not a node URL. It quotes the text without any password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
     /// The scheme is missing or unsupported.
@@ -50,11 +50,11 @@ impl PeerUrl {
     /// The text is not of the form `http://host:port` or `https://host:port`.
     pub fn parse(text: &str) -> Result<PeerUrl, UrlError> {
         let Some((scheme @ ("http" | "https"), rest)) = text.split_once("://") else {
-            return Err(UrlError::InvalidScheme(text.into()));
+            return Err(UrlError::InvalidScheme(hide_login(text)));
         };
         let authority = rest.trim_suffix('/');
         let Some((host, port)) = authority.rsplit_once(':') else {
-            return Err(UrlError::MissingPort(text.into()));
+            return Err(UrlError::MissingPort(hide_login(text)));
         };
         let has_valid_chars = host.starts_with('[') == host.ends_with(']')
             && host
@@ -64,14 +64,14 @@ impl PeerUrl {
             return Err(UrlError::TooLong(authority.len()));
         }
         if host.is_empty() || !has_valid_chars || (host.contains(':') && !host.starts_with('[')) {
-            return Err(UrlError::InvalidHost(text.into()));
+            return Err(UrlError::InvalidHost(hide_login(text)));
         }
         match port.parse::<u16>() {
             Ok(port) if port != 0 => Ok(PeerUrl {
                 authority: authority.to_string(),
                 tls: scheme == "https",
             }),
-            _ => Err(UrlError::InvalidPort(text.into())),
+            _ => Err(UrlError::InvalidPort(hide_login(text))),
         }
     }
 
@@ -95,6 +95,19 @@ impl PeerUrl {
     pub fn has_host_name(&self) -> bool {
         let host = self.host().trim_matches(['[', ']']);
         host.parse::<std::net::IpAddr>().is_err()
+    }
+}
+
+/// A URL for a message or a log, with `***` in place of any `NAME:PASSWORD` before its host. The URL
+/// may be invalid, and a password may have any character, so this hides all up to the last `@`.
+#[must_use]
+pub fn hide_login(url: &str) -> String {
+    let Some((login, host)) = url.rsplit_once('@') else {
+        return url.to_string();
+    };
+    match login.split_once("://") {
+        Some((scheme, _)) if !scheme.contains(':') => format!("{scheme}://***@{host}"),
+        _ => format!("***@{host}"),
     }
 }
 
@@ -137,6 +150,17 @@ mod tests {
             "http://[a:1",
         ] {
             assert!(PeerUrl::parse(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn only_a_login_is_hidden() {
+        for (url, shown) in [
+            ("https://a:p@s/s@h:1/x", "https://***@h:1/x"),
+            ("a:p://s@h", "***@h"),
+            ("http://[::1]:x/y", "http://[::1]:x/y"),
+        ] {
+            assert_eq!(hide_login(url), shown);
         }
     }
 }

@@ -25,10 +25,11 @@ use crate::play::{self, PlayFlags};
 use crate::stores::{backup, inspect, range, recover, restore};
 use crate::{bench, check};
 use anyhow::Result;
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
+use raftwerk_wire::peer_url::hide_login;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::LazyLock;
@@ -231,9 +232,19 @@ fn parse(args: impl IntoIterator<Item = OsString>) -> Result<CliCommand, clap::E
         *only = "--version".into();
     }
     let matches = program.try_get_matches_from_mut(&args);
-    let matches = matches.map_err(|error| hints::add(error, &args))?;
+    let matches = matches.map_err(|error| hide_logins(hints::add(error, &args)))?;
     unused::check(&program, &matches).map_err(|err| invalid(&err))?;
     Ok(Cli::from_arg_matches(&matches)?.command)
+}
+
+/// Hides the password of a URL that a usage error quotes.
+fn hide_logins(mut error: clap::Error) -> clap::Error {
+    for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue] {
+        if let Some(ContextValue::String(text)) = error.get(kind) {
+            error.insert(kind, ContextValue::String(hide_login(text)));
+        }
+    }
+    error
 }
 
 fn invalid(err: &anyhow::Error) -> clap::Error {

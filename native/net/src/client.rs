@@ -25,7 +25,7 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::http::uri::{Authority, PathAndQuery, Uri};
 use hyper::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
-use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::peer_url::{PeerUrl, hide_login};
 
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
@@ -113,6 +113,8 @@ impl ClientError {
     }
 }
 
+const HAS_LOGIN: &str = "has a user name or a password, which nodes do not support";
+
 /// A malformed server URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("\"{url}\" {problem}; expected the form http://host:port")]
@@ -124,7 +126,7 @@ pub struct InvalidUrl {
 impl InvalidUrl {
     fn new(url: &str, problem: impl Into<String>) -> InvalidUrl {
         InvalidUrl {
-            url: url.to_string(),
+            url: hide_login(url),
             problem: problem.into(),
         }
     }
@@ -259,6 +261,10 @@ fn build(
 
 /// Checks that a server URL has a scheme, a host and at most a port.
 pub fn check(url: &str) -> Result<(), InvalidUrl> {
+    // After a slash in a password, the rest of it would be quoted as the path.
+    if url.contains('@') {
+        return Err(InvalidUrl::new(url, HAS_LOGIN));
+    }
     let (_, _, path) = split(url)?;
     if path == "/" {
         return Ok(());
@@ -286,10 +292,7 @@ fn split(url: &str) -> Result<(bool, Authority, PathAndQuery), InvalidUrl> {
         return Err(InvalidUrl::new(url, "has no host"));
     };
     if authority.as_str().contains('@') {
-        return Err(InvalidUrl::new(
-            url,
-            "has a user name or a password, which nodes do not support",
-        ));
+        return Err(InvalidUrl::new(url, HAS_LOGIN));
     }
     let path = parts.path_and_query;
     Ok((

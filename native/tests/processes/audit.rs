@@ -102,6 +102,37 @@ async fn administration_and_logins_are_logged_by_default() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn password_in_a_name_or_url_is_not_logged() {
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader().await;
+    let client = cluster.client(1);
+    let login = format!("ada:{SECRET}");
+    let url = format!("http://{login}@127.0.0.1:1");
+    #[rustfmt::skip]
+    let requests = [
+        ("/v1/access", json!({"do": "add_user", "user": login}), 204),
+        ("/v3/auth/user/changepw", json!({"name": format!("bob:{SECRET}"), "password": "x"}), 400),
+        ("/v1/cluster/members", json!({"do": "add", "id": 2, "url": url}), 400),
+        ("/v3/cluster/member/add", json!({"peerURLs": [url]}), 400),
+        // A certificate's name may have a colon.
+        ("/v3/auth/user/add", json!({"name": "system:a", "options": {"no_password": true}}), 200),
+        ("/v1/access", json!({"do": "grant", "user": "system:a", "role": "root"}), 204),
+    ];
+    for (path, body, status) in requests {
+        assert_eq!(post(&client, path, body).await, status, "{path}");
+    }
+    let expected = [
+        r#"anonymous: add user "ada:...": ok"#,
+        r#"anonymous: set the password of user "bob:...": rejected (FailedPrecondition)"#,
+        r#"anonymous: add member 2 at "http://***@127.0.0.1:1": rejected (400 Bad Request)"#,
+        r#"anonymous: add a member at "http://***@127.0.0.1:1": rejected (InvalidArgument)"#,
+        r#"anonymous: add user "system:...": ok"#,
+        r#"anonymous: grant role "root" to user "system:a": ok"#,
+    ];
+    expect_lines(&cluster, 1, &expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn cluster_changes_are_logged_at_any_level() {
     let cluster = Cluster::start(1, &["--log-level=error", "--enable-chaos"]);
     cluster.leader().await;

@@ -9,6 +9,7 @@ use super::{EtcdCall, auth, pb, requests};
 use crate::auth::audit::{Action, AuditLog, Entry, Outcome, quoted};
 use crate::encoding::decoding;
 use crate::service::Requester;
+use crate::service::local_node::LocalNode;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use prost::Message;
@@ -17,10 +18,11 @@ use raftwerk_net::grpc::{Code, Messages, Outgoing, Responses, Status};
 use raftwerk_node::access::{Change, Password, Secret};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::hide_login;
 use std::sync::Arc;
 
 /// Describes a method's request. Returns `None` if it is invalid or concerns no audited key.
-pub type Describe = fn(&AuditLog, Bytes) -> Option<Vec<Action>>;
+pub type Describe = fn(&LocalNode, Bytes) -> Option<Vec<Action>>;
 
 /// Whether a method's calls are logged, and in which words.
 #[derive(Clone, Copy)]
@@ -46,8 +48,8 @@ pub fn select(call: &EtcdCall) -> Option<Describe> {
 
 /// Defines each [`Describe`] by the request's type, and an expression that is its [`Action`].
 macro_rules! descriptions {
-    ($($name:ident = |$log:tt, $request:tt: $kind:ty| $action:expr;)*) => {$(
-        pub const $name: Describe = |$log, bytes| {
+    ($($name:ident = |$node:tt, $request:tt: $kind:ty| $action:expr;)*) => {$(
+        pub const $name: Describe = |$node, bytes| {
             let $request = <$kind>::decode(bytes).ok()?;
             Some(vec![$action])
         };
@@ -55,17 +57,19 @@ macro_rules! descriptions {
 }
 
 descriptions! {
-    PUT = |log, request: pb::PutRequest| log.put(&request.key)?;
-    DELETE = |log, request: pb::DeleteRangeRequest| {
-        log.delete(&requests::keys(&request.key, &request.range_end).ok()?)?
+    PUT = |node, request: pb::PutRequest| node.audit.put(&request.key)?;
+    DELETE = |node, request: pb::DeleteRangeRequest| {
+        node.audit.delete(&requests::keys(&request.key, &request.range_end).ok()?)?
     };
     REVOKE = |_, request: pb::LeaseRevokeRequest| Action::revoke_lease(request.id);
-    LOCK = |log, request: lock::LockRequest| enqueue(log, &request.name)?;
-    UNLOCK = |log, request: lock::UnlockRequest| log.delete(&Keys::One(request.key[..].into()))?;
-    CAMPAIGN = |log, request: election::CampaignRequest| enqueue(log, &request.name)?;
-    PROCLAIM = |log, request: election::ProclaimRequest| log.put(&request.leader?.key)?;
-    RESIGN = |log, request: election::ResignRequest| {
-        log.delete(&Keys::One(request.leader?.key[..].into()))?
+    LOCK = |node, request: lock::LockRequest| enqueue(&node.audit, &request.name)?;
+    UNLOCK = |node, request: lock::UnlockRequest| {
+        node.audit.delete(&Keys::One(request.key[..].into()))?
+    };
+    CAMPAIGN = |node, request: election::CampaignRequest| enqueue(&node.audit, &request.name)?;
+    PROCLAIM = |node, request: election::ProclaimRequest| node.audit.put(&request.leader?.key)?;
+    RESIGN = |node, request: election::ResignRequest| {
+        node.audit.delete(&Keys::One(request.leader?.key[..].into()))?
     };
 
     SNAPSHOT = |_, _: pb::SnapshotRequest| Action::backup();
@@ -85,42 +89,43 @@ descriptions! {
         Action::transfer(Some(NodeId(request.target_id)))
     };
 
-    ENABLE = |_, _: pb::AuthEnableRequest| Action::access(&Change::Enable(Secret::default()));
-    DISABLE = |_, _: pb::AuthDisableRequest| Action::access(&Change::Disable);
-    ADD_USER = |_, request: pb::AuthUserAddRequest| {
-        Action::access(&Change::AddUser(request.name, None))
+    ENABLE = |node, _: pb::AuthEnableRequest| access(node, &Change::Enable(Secret::default()));
+    DISABLE = |node, _: pb::AuthDisableRequest| access(node, &Change::Disable);
+    ADD_USER = |node, request: pb::AuthUserAddRequest| {
+        access(node, &Change::AddUser(request.name, None))
     };
-    SET_PASSWORD = |_, request: pb::AuthUserChangePasswordRequest| {
+    SET_PASSWORD = |node, request: pb::AuthUserChangePasswordRequest| {
         let omitted = Password::Bcrypt(String::new());
-        Action::access(&Change::SetPassword(request.name, omitted))
+        access(node, &Change::SetPassword(request.name, omitted))
     };
-    DELETE_USER = |_, request: pb::AuthUserDeleteRequest| {
-        Action::access(&Change::DeleteUser(request.name))
+    DELETE_USER = |node, request: pb::AuthUserDeleteRequest| {
+        access(node, &Change::DeleteUser(request.name))
     };
-    GRANT_ROLE = |_, request: pb::AuthUserGrantRoleRequest| {
-        Action::access(&Change::GrantRole(request.user, request.role))
+    GRANT_ROLE = |node, request: pb::AuthUserGrantRoleRequest| {
+        access(node, &Change::GrantRole(request.user, request.role))
     };
-    REVOKE_ROLE = |_, request: pb::AuthUserRevokeRoleRequest| {
-        Action::access(&Change::RevokeRole(request.name, request.role))
+    REVOKE_ROLE = |node, request: pb::AuthUserRevokeRoleRequest| {
+        access(node, &Change::RevokeRole(request.name, request.role))
     };
-    ADD_ROLE = |_, request: pb::AuthRoleAddRequest| Action::access(&Change::AddRole(request.name));
-    DELETE_ROLE = |_, request: pb::AuthRoleDeleteRequest| {
-        Action::access(&Change::DeleteRole(request.role))
+    ADD_ROLE = |node, request: pb::AuthRoleAddRequest| access(node, &Change::AddRole(request.name));
+    DELETE_ROLE = |node, request: pb::AuthRoleDeleteRequest| {
+        access(node, &Change::DeleteRole(request.role))
     };
-    PERMIT = |_, request: pb::AuthRoleGrantPermissionRequest| {
+    PERMIT = |node, request: pb::AuthRoleGrantPermissionRequest| {
         let permission = auth::permission(request.perm).ok()?;
-        Action::access(&Change::GrantPermission(request.name, permission))
+        access(node, &Change::GrantPermission(request.name, permission))
     };
-    FORBID = |_, request: pb::AuthRoleRevokePermissionRequest| {
+    FORBID = |node, request: pb::AuthRoleRevokePermissionRequest| {
         let key = request.key.into();
-        Action::access(&Change::RevokePermission(request.role, key, request.range_end.into()))
+        access(node, &Change::RevokePermission(request.role, key, request.range_end.into()))
     };
 
     ADD_MEMBER = |_, request: pb::MemberAddRequest| {
-        Action::new(format!("add a member at {}", quoted(request.peer_ur_ls.join(","))))
+        let urls = quoted(hide_login(&request.peer_ur_ls.join(",")));
+        Action::new(format!("add a member at {urls}"))
     };
     UPDATE_MEMBER = |_, request: pb::MemberUpdateRequest| {
-        let urls = quoted(request.peer_ur_ls.join(","));
+        let urls = quoted(hide_login(&request.peer_ur_ls.join(",")));
         Action::new(format!("move member {} to {urls}", request.id))
     };
     REMOVE_MEMBER = |_, request: pb::MemberRemoveRequest| {
@@ -131,10 +136,17 @@ descriptions! {
     };
 }
 
-pub const TXN: Describe = |log, bytes| {
+pub const TXN: Describe = |node, bytes| {
     let request = pb::TxnRequest::decode(bytes).ok()?;
-    Some(log.transaction(&requests::transaction(&request).ok()?))
+    Some(
+        node.audit
+            .transaction(&requests::transaction(&request).ok()?),
+    )
 };
+
+fn access(node: &LocalNode, change: &Change) -> Action {
+    Action::access(&node.settings().access, change)
+}
 
 fn members(change: MemberChange) -> Action {
     Action::members(&ChangeRequest {
@@ -171,13 +183,13 @@ pub async fn run(
         }
     };
     let request = first_request(requests).await?;
-    let log = Arc::clone(&call.group.node.audit);
+    let node = Arc::clone(&call.group.node);
     let remote = call.remote.clone();
     let bytes = request.clone();
     let open = move || {
         let remote = remote?;
-        let actions = describe(&log, bytes)?;
-        Some(log.open(&caller, &remote, actions))
+        let actions = describe(&node, bytes)?;
+        Some(node.audit.open(&caller, &remote, actions))
     };
     // Describing a request decodes it, which must not block this thread if it is large.
     let mut entry = decoding::decode(request.len(), open).await?;

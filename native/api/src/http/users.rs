@@ -123,7 +123,10 @@ pub async fn change(
         }
     };
     if let Some(entry) = &audit {
-        entry.set_actions(vec![Action::access(&change)]);
+        entry.set_actions(vec![Action::access(
+            &groups.node.settings().access,
+            &change,
+        )]);
     }
     let (_, outcome) = groups.request(&call, &ChangeAccess(change)).await?;
     outcome?;

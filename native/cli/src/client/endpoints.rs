@@ -102,7 +102,9 @@ impl Endpoints {
             let message = "there is no endpoint; set --endpoint or RAFTWERK_ENDPOINT";
             return Err(Failure::new("no_endpoint", message));
         }
-        for url in &urls {
+        // A comma in a password splits its URL. Report the part in which the password can be hidden.
+        let with_login = urls.iter().find(|url| url.contains('@'));
+        for url in with_login.into_iter().chain(&urls) {
             raftwerk_net::client::check(url)
                 .map_err(|err| Failure::new("bad_endpoint", err.to_string()))?;
             check_port(url)?;

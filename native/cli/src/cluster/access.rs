@@ -76,6 +76,16 @@ pub async fn access(
         let message = "an empty KEY matches every key; add --all to permit all keys";
         return Err(Failure::new("usage", message));
     }
+    // `etcdctl user add` and --user take NAME:PASSWORD, which would make the password part of the name.
+    if let AccessChange::AddUser { user, .. } = change
+        && user.contains(':')
+    {
+        let message = "the name contains a colon, so it may include a password. Nothing was sent; \
+                       run `raftwerk access add-user NAME -` to enter the password. For a \
+                       certificate whose name has a colon, use `etcdctl user add --no-password NAME` \
+                       or POST /v1/access";
+        return Err(Failure::new("usage", message));
+    }
     let endpoints = match change {
         AccessChange::Enable { .. } => &endpoints.with_extra_time(ENABLE_WAIT),
         _ => endpoints,

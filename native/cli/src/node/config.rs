@@ -18,6 +18,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
 use etcd::EtcdSettings;
+use raftwerk_wire::peer_url::hide_login;
 use serde_json::{Map, json};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -318,6 +319,7 @@ impl Setting {
                     None => error.kind().to_string(),
                 },
             };
+            let value = hide_login(&value.to_string_lossy());
             bail!("{value:?} is not valid for {}: {message}", name(&self.flag));
         }
         self.value = Some(value);

@@ -29,6 +29,10 @@ impl FromStr for Listen {
             Some(("https", rest)) => (true, rest),
             Some(_) => return Err("the scheme must be http:// or https://".to_string()),
         };
+        // Otherwise a password would be looked up, and quoted, as part of the host name.
+        if text.contains('@') {
+            return Err(format!("it has a user name or a password; {SYNTAX_HINT}"));
+        }
         // Default to loopback, so that exposing a node to the network is always explicit.
         let full = match text.strip_prefix(':') {
             Some(port) => format!("127.0.0.1:{port}"),

@@ -1,7 +1,7 @@
 //! `access` and `--user`.
 
 use crate::commands::running::Running;
-use crate::commands::{code, command, run, stdout_of};
+use crate::commands::{PROGRAM, code, command, run, stdout_of};
 use crate::common::{Cluster, wait_blocking};
 use axum::http::Method;
 
@@ -312,4 +312,54 @@ fn status_checks_a_password_that_it_does_not_need() {
     cluster.expect_log(1, "log in: failed");
     // An outdated password must not make a supervisor restart the node.
     stdout_of(&cluster, &["health", "--user", "root:wrong"]);
+}
+
+#[tokio::test]
+async fn only_a_new_name_must_not_have_a_colon() {
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader().await;
+    let refused = run(&cluster, &["access", "add-user", "ada:s3cr3t"]);
+    let message = String::from_utf8_lossy(&refused.stderr);
+    assert!(message.contains("add-user NAME -") && !message.contains("s3cr3t"));
+    assert!(!refused.status.success());
+    let add = r#"{"do":"add_user","user":"system:a"}"#;
+    assert_eq!(cluster.client(1).post("/v1/access", add).await.status, 204);
+    as_root(&cluster, "access grant system:a root");
+    let list = "authentication is disabled\nuser system:a: root\n";
+    assert_eq!(as_root(&cluster, "access"), list);
+    as_root(&cluster, "access delete-user system:a");
+}
+
+#[test]
+fn error_about_a_url_omits_its_password() {
+    let cluster = Cluster::start(1, &[]);
+    for url in [
+        "http://root:s3cr3t@127.0.0.1:1",
+        "http://root:s3cr3t/x@127.0.0.1:1",
+        "root:s3cr3t@127.0.0.1:1",
+    ] {
+        for line in [
+            "list --endpoint URL",
+            "list --endpoint http://root:s3cr3t,x@127.0.0.1:1",
+            "member add 2 URL --endpoint ENDPOINT",
+            "status URL",
+            "node --data new --join URL",
+            "node --data new --bootstrap --listen URL",
+            "node --data new --bootstrap --advertise URL",
+            "node --data new --id 1 --cluster c --initial-cluster 1=URL",
+        ] {
+            let line = line.replace("URL", url);
+            let line = line.replace("ENDPOINT", &cluster.url(1));
+            let mut command = std::process::Command::new(PROGRAM);
+            command
+                .args(line.split(' '))
+                .current_dir(cluster.directory());
+            let output = command.output().unwrap();
+            let message = String::from_utf8_lossy(&output.stderr);
+            assert!(
+                message.contains("***@") && !message.contains("s3cr3t"),
+                "{line}: {message}"
+            );
+        }
+    }
 }

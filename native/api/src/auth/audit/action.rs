@@ -2,10 +2,11 @@
 
 use super::AuditLog;
 use raftwerk_kv::{Keys, Operation, Transaction};
-use raftwerk_node::access::Change;
+use raftwerk_node::access::{Access, Change};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::observe::Chaos;
+use raftwerk_wire::peer_url::hide_login;
 use raftwerk_wire::ranges::RangeChange;
 
 /// A longer name or key is cut.
@@ -98,18 +99,23 @@ impl Action {
         Action::new(format!("inject the fault {}", quoted(format!("{fault:?}"))))
     }
 
-    pub fn access(change: &Change) -> Action {
+    pub fn access(access: &Access, change: &Change) -> Action {
+        // An unknown name with a colon may be NAME:PASSWORD.
+        let user_name = |user: &String| match user.split_once(':') {
+            Some((name, _)) if !access.users.contains_key(user) => quoted(format!("{name}:...")),
+            _ => quoted(user),
+        };
         Action::new(match change {
             Change::Enable(_) => "enable authentication".to_string(),
             Change::Disable => "disable authentication".to_string(),
-            Change::AddUser(user, _) => format!("add user {}", quoted(user)),
-            Change::SetPassword(user, _) => format!("set the password of user {}", quoted(user)),
-            Change::DeleteUser(user) => format!("delete user {}", quoted(user)),
+            Change::AddUser(user, _) => format!("add user {}", user_name(user)),
+            Change::SetPassword(user, _) => format!("set the password of user {}", user_name(user)),
+            Change::DeleteUser(user) => format!("delete user {}", user_name(user)),
             Change::GrantRole(user, role) => {
-                format!("grant role {} to user {}", quoted(role), quoted(user))
+                format!("grant role {} to user {}", quoted(role), user_name(user))
             }
             Change::RevokeRole(user, role) => {
-                format!("revoke role {} from user {}", quoted(role), quoted(user))
+                format!("revoke role {} from user {}", quoted(role), user_name(user))
             }
             Change::AddRole(role) => format!("add role {}", quoted(role)),
             Change::DeleteRole(role) => format!("delete role {}", quoted(role)),
@@ -127,7 +133,9 @@ impl Action {
 
     pub fn members(request: &ChangeRequest) -> Action {
         let text = match &request.change {
-            MemberChange::Add { id, url } => format!("add member {id} at {}", quoted(url)),
+            MemberChange::Add { id, url } => {
+                format!("add member {id} at {}", quoted(hide_login(url)))
+            }
             MemberChange::Promote { id } => format!("promote member {id}"),
             MemberChange::Demote { id } => format!("demote member {id}"),
             MemberChange::Remove { id } => format!("remove member {id}"),
