@@ -5,6 +5,7 @@ pub mod init;
 use crate::base::encoding::escape_bytes;
 use crate::base::hints;
 use crate::base::output::{Failure, Output, warn};
+use crate::base::terminal::read_hidden;
 use crate::client::ClientFlags;
 use crate::client::credentials::{ACCESS_PATH, is_file_name, password_from};
 use crate::client::endpoints::{Endpoints, parse_json};
@@ -164,18 +165,15 @@ fn read_password() -> Result<String, Failure> {
 
 /// Prompts twice, because a typo is invisible.
 fn prompt_password() -> Result<String, Failure> {
-    let prompt = |text| {
-        rpassword::prompt_password(text)
-            .map_err(|err| Failure::new("input", format!("cannot read the password: {err}")))
-    };
-    let password = prompt("Password: ")?;
-    if password != prompt("Repeat it: ")? {
+    let [password, repeated] = read_hidden(["Password: ", "Repeat it: "])
+        .map_err(|err| Failure::new("input", format!("cannot read the password: {err}")))?;
+    if password != repeated {
         return Err(Failure::new(
             "input",
             "the passwords differ. Nothing was changed",
         ));
     }
-    Ok(password)
+    password_from(&password[..])
 }
 
 async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {

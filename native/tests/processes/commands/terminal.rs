@@ -42,8 +42,17 @@ fn stored_text_cannot_control_a_terminal() {
 #[test]
 fn password_prompt_does_not_echo_and_catches_a_typo() {
     let cluster = started(1);
-    for (typed, is_set) in [("secret\nsecrte\n", false), ("secret\nsecret\n", true)] {
-        let mut command = on_terminal(&cluster, "tty; raftwerk access add-user root -");
+    // After `setsid`, as after `su -c`, the command cannot open `/dev/tty`.
+    for (start, user, typed, is_set) in [
+        ("", "root", "secret\nsecrte\n", false),
+        ("", "root", "secret\x03", false),
+        ("", "root", "secrex\x7ft\nsecret\n", true),
+        ("setsid --wait", "ada", "secret\nsecret\n", true),
+    ] {
+        let script = format!(
+            "tty; {start} raftwerk access add-user {user} -; status=$?; stty -a; exit $status"
+        );
+        let mut command = on_terminal(&cluster, &script);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut script = command.spawn().unwrap();
         let mut screen = BufReader::new(script.stdout.take().unwrap());
@@ -63,6 +72,7 @@ fn password_prompt_does_not_echo_and_catches_a_typo() {
         screen.read_to_string(&mut shown).unwrap();
         assert_eq!(script.wait().unwrap().success(), is_set, "{shown}");
         assert!(!shown.contains("secr"), "{shown}");
+        assert!(shown.contains(" echo "), "{shown}");
     }
     output_of(&cluster, "access grant root root");
     output_of(&cluster, "access enable");
