@@ -248,6 +248,7 @@ mod tests {
         for (text, expected) in [
             ("cors: a\ncors: b\ncors: c", "cors=c"),
             ("cors: a\ncors:", ""),
+            ("cors: a\n<<: {cors: b}", "cors=b"),
             (
                 "client-transport-security: {cert-file: a, key-file: k}\n\
                  client-transport-security: {cert-file: b}",

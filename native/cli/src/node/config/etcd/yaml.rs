@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, anyhow, bail};
 use granit_parser::{Event, Parser, ScalarStyle, StrInput};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// The limit on the keys and values that aliases and nesting may repeat. Without it, a few lines
 /// of aliases that refer to each other would fill the memory.
@@ -157,8 +158,10 @@ impl<'a> Reader<'a> {
     fn mapping(&mut self, depth: usize) -> Result<Vec<Entry>> {
         let mut entries = Vec::<Entry>::new();
         // The positions in `entries` of each key's latest value.
-        let mut own_keys = BTreeMap::new();
-        let mut merged = Vec::new();
+        let mut own_keys = BTreeMap::<String, Range<usize>>::new();
+        // The entries of each `<<`, and which of those had each key last.
+        let mut merges = Vec::new();
+        let mut last_merge = BTreeMap::new();
         loop {
             let key = match self.next()? {
                 Event::MappingEnd { .. } => break,
@@ -166,9 +169,20 @@ impl<'a> Reader<'a> {
                 _ => return Err(self.syntax_error()),
             };
             let event = self.next()?;
-            let values = self.node(event, depth + 1)?;
+            let mut values = self.node(event, depth + 1)?;
             if key == "<<" {
-                merged.extend(values);
+                // In a list of mappings, the first has precedence.
+                let mut paths = BTreeSet::new();
+                values.retain(|entry| !entry.is_replaced && paths.insert(entry.path.clone()));
+                for entry in &values {
+                    let key = entry.path.first().ok_or_else(|| self.syntax_error())?;
+                    last_merge.insert(key.clone(), merges.len());
+                    // Unlike the YAML standard, etcd lets a merge replace the keys above it.
+                    for earlier in &mut entries[own_keys.remove(key).unwrap_or_default()] {
+                        earlier.is_replaced = true;
+                    }
+                }
+                merges.push(values);
                 continue;
             }
             self.charge(values.len() * (key.len() + OVERHEAD_BYTES))?;
@@ -183,13 +197,11 @@ impl<'a> Reader<'a> {
                     .for_each(|entry| entry.is_replaced = true);
             }
         }
-        // A mapping's own keys override merged ones, and an earlier merge overrides a later one.
-        let mut merged_paths = BTreeSet::new();
-        for entry in merged.into_iter().filter(|entry| !entry.is_replaced) {
-            let key = entry.path.first().ok_or_else(|| self.syntax_error())?;
-            if !own_keys.contains_key(key) && merged_paths.insert(entry.path.clone()) {
-                entries.push(entry);
-            }
+        for (index, merged) in merges.into_iter().enumerate() {
+            entries.extend(merged.into_iter().filter(|entry| {
+                let key = &entry.path[0];
+                last_merge[key] == index && !own_keys.contains_key(key)
+            }));
         }
         Ok(entries)
     }
@@ -276,6 +288,7 @@ mod tests {
         );
         let text = "a: &a {x: 1, y: 1, z: 1}\nb: &b {x: 2, w: 2}\nc: {<<: [*a, *b], y: 3, z: ~}";
         assert!(flattened(text).ends_with("b.w=2 c.y=3 c.x=1 c.w=2"));
+        assert_eq!(flattened("<<: {x: 1, y: 1}\n<<: {x: 2}"), "y=1 x=2");
     }
 
     #[test]
