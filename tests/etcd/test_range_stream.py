@@ -25,7 +25,16 @@ def many_keys(running):
 
 @pytest.mark.parametrize(
     "fields",
-    [{}, dict(limit=10_000), dict(limit=10_001), dict(count_only=True), dict(revision=3), dict(key=b"z")],
+    [
+        {},
+        dict(limit=10_000),
+        dict(limit=10_001),
+        dict(count_only=True),
+        dict(revision=3),
+        dict(key=b"z"),
+        dict(sort_target="MOD"),
+        dict(sort_target="VERSION", limit=10_001),
+    ],
 )
 def test_a_range_stream_adds_up_to_the_range(many_keys, fields):
     parts = [part.range_response for part in many_keys.RangeStream(**ALL | fields)]
@@ -43,5 +52,6 @@ def test_a_range_stream_stays_at_its_revision(start):
     found = list(next(stream).range_response.kvs)
     node.DeleteRange(**ALL)
     assert found + [kv for part in stream for kv in part.range_response.kvs] == list(before.kvs)
-    with refused("UNIMPLEMENTED"):
-        next(node.RangeStream(**ALL, sort_order="DESCEND"))
+    for fields in dict(sort_order="DESCEND"), dict(sort_target="MOD", sort_order="ASCEND"):
+        with refused("UNIMPLEMENTED"):
+            next(node.RangeStream(**ALL | fields))

@@ -2,10 +2,12 @@
 //! the header, `more` and `count`.
 //!
 //! All keys are read at one revision, a page at a time. So a slow client makes the node hold only one
-//! page, and as in etcd, the call fails if a compaction overtakes it.
+//! page, and as in etcd, the call fails if a compaction overtakes it. With a sort target, the whole result
+//! is one page, which takes as much memory as `Range`.
 
 use super::encode::Shared;
 use super::errors::rejected;
+use super::pb::range_request::SortOrder;
 use super::{EtcdCall, pb, requests, responses};
 use crate::limits::{RANGE_STREAM_BYTES, RANGE_STREAM_KEYS};
 use crate::service::read_keys;
@@ -15,7 +17,7 @@ use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::grpc::{Code, Status};
 
 const UNSUPPORTED_ORDER: Status =
-    Code::Unimplemented.with_static("RangeStream returns keys only in ascending order; use Range");
+    Code::Unimplemented.with_static("RangeStream does not support custom sort orders; use Range");
 
 type Response = Shared<pb::RangeStreamResponse>;
 
@@ -67,7 +69,9 @@ struct Reader {
 impl Reader {
     async fn open(call: EtcdCall, request: pb::RangeRequest) -> Result<Reader, Status> {
         let range = requests::range(&request)?;
-        if range.order != Order::Key || range.descending {
+        // As in etcd, a sort target without an order is accepted.
+        let has_order = request.sort_order != i32::from(SortOrder::None);
+        if range.descending || (range.order != Order::Key && has_order) {
             return Err(UNSUPPORTED_ORDER);
         }
         let mut reader = Reader {
@@ -94,7 +98,10 @@ impl Reader {
         } else {
             range.limit
         };
-        range.limit = limit.min(RANGE_STREAM_KEYS);
+        // Only in key order can a page continue after the previous one.
+        if range.order == Order::Key {
+            range.limit = limit.min(RANGE_STREAM_KEYS);
+        }
         // Release the previous page first. Waiting for the budget while holding part of it could
         // deadlock.
         self.page = Default::default();
