@@ -46,12 +46,6 @@ pub async fn wait() {
     ENDS_AT.set(Some(Instant::now() + SLICE));
 }
 
-/// Grants no slices until the result is dropped, so that a test can see which work needs them.
-#[doc(hidden)]
-pub async fn pause() -> impl Sized {
-    SLICES.acquire_many(SLICES_PER_ROUND as u32).await
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,7 @@ use axum::http::Method;
 use futures_util::FutureExt;
 use prost::Message;
 use raftwerk_net::time_slice;
+use std::sync::mpsc;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_forwards_grant_renew_and_revoke() {
@@ -122,7 +123,28 @@ async fn leased_puts_support_conditions() {
     }
 }
 
-/// A burst of other clients' watches uses up all time slices. The pause stands for that burst.
+/// Uses up all time slices, as a burst of other clients' watches does, until the result is dropped.
+/// The burst's tasks keep their place in the queue, because their runtime stops running them.
+fn occupy_time_slices() -> mpsc::Sender<()> {
+    let (release, released) = mpsc::channel();
+    let (occupy, occupied) = mpsc::channel();
+    std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
+        let mut burst = Vec::from_iter((0..10_000).map(|_| time_slice::wait().boxed()));
+        runtime.block_on(async {
+            assert!(burst.iter_mut().all(|wait| wait.now_or_never().is_none()));
+            // Tasks start in order, so the whole burst has queued before this one ends.
+            tokio::spawn(async {}).await.unwrap();
+        });
+        occupy.send(()).unwrap();
+        let _ = released.recv();
+    });
+    occupied.recv().unwrap();
+    release
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn grpc_renewal_overtakes_an_opening_watch() {
     let cluster = Cluster::started(1).await;
@@ -130,7 +152,7 @@ async fn grpc_renewal_overtakes_an_opening_watch() {
     let granted = client.post("/v1/leases", r#"{"seconds":900,"id":7}"#).await;
     assert_eq!(granted.status, 201);
 
-    let pause = time_slice::pause().await;
+    let burst = occupy_time_slices();
     // Both calls share a connection, so the node receives the watch first.
     let mut watch = client
         .grpc("etcdserverpb.Watch/Watch", watch_key_request("a"))
@@ -147,7 +169,7 @@ async fn grpc_renewal_overtakes_an_opening_watch() {
     }
     assert!(watch.next().now_or_never().is_none());
 
-    drop(pause);
+    drop(burst);
     let opened: pb::WatchResponse = response(&mut watch).await;
     assert!(opened.created && !opened.canceled, "{opened:?}");
 }
