@@ -110,6 +110,26 @@ fn import_of_a_preview_keeps_later_writes() {
 }
 
 #[test]
+fn import_suggests_put_only_for_a_file_that_is_no_export() {
+    let cluster = Cluster::reserve_addresses(1);
+    for (contents, suggests_put) in [
+        ("PORT=80\n", true),
+        ("---\nport: 80\n", true),
+        ("# app\napp.port = 80\n", true),
+        ("\u{feff} {\"prefix\": \"a/\", \"keys\": {", false),
+        ("\n", false),
+    ] {
+        save(&cluster, contents);
+        let message = run(&cluster, 1, "import f");
+        assert_eq!(
+            message.contains("raftwerk put KEY - < FILE"),
+            suggests_put,
+            "{message}"
+        );
+    }
+}
+
+#[test]
 fn etcd_file_without_values_erases_nothing() {
     let cluster = Cluster::start(1, &[]);
     run(&cluster, 0, "put a v");

@@ -18,6 +18,7 @@ use raftwerk_bulk::{
     Ambiguity, Bytes, Destination, Document, Error, Kind, MAX_FILE_BYTES, Operation, Plan,
     Selection, escape_key,
 };
+use raftwerk_wire::encoding::decode_text;
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -289,9 +290,23 @@ async fn prepare(connection: &Connection<'_>, flags: &ImportFlags) -> Result<Ope
         return Err(Failure::new("bad_file", detail));
     }
     let document = raftwerk_bulk::parse(connection, &file).await;
-    let document = document.map_err(|err| Failure::new("bad_file", format!("{name}: {err}")))?;
+    let document = document.map_err(|err| {
+        let mut detail = format!("{name}: {err}");
+        if is_other_text(&file) {
+            detail += "\nTo store a file of your own as one value, run `raftwerk put KEY - < FILE`";
+        }
+        Failure::new("bad_file", detail)
+    })?;
     drop(file);
     operation(document, flags)
+}
+
+/// Whether a file is text that does not even begin like an export, such as `.env` or YAML.
+fn is_other_text(file: &[u8]) -> bool {
+    decode_text(file).is_ok_and(|text| {
+        let text = text.trim_start_matches('\u{feff}').trim_start();
+        !text.is_empty() && !text.starts_with(['{', '['])
+    })
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
