@@ -278,11 +278,22 @@ pub fn request_with_timeout(
     body: &str,
     timeout: Duration,
 ) -> Result<String> {
+    request_with_headers(address, line, "", body, timeout)
+}
+
+/// Like [`request_with_timeout`], with further header lines, each of which ends in CRLF.
+pub fn request_with_headers(
+    address: &SocketAddr,
+    line: &str,
+    headers: &str,
+    body: &str,
+    timeout: Duration,
+) -> Result<String> {
     let mut stream = TcpStream::connect(address)?;
     let mut text = String::new();
     stream.set_read_timeout(Some(timeout))?;
     let request = format!(
-        "{line} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}",
+        "{line} HTTP/1.0\r\nHost: localhost\r\n{headers}Content-Length: {}\r\n\r\n{body}",
         body.len()
     );
     stream.write_all(request.as_bytes())?;

@@ -18,8 +18,8 @@ use super::{Run, number};
 use crate::chart::grouped;
 use crate::report::Table;
 use crate::setup;
-use operations::{Kind, OPERATIONS, Operation};
-use store::Store;
+use operations::{Kind, OPERATIONS};
+use store::{PUTS_PER_TXN, Store};
 
 /// The label of each light load, its requests per second, and its percentage of reads.
 const LIGHT_LOADS: [(&str, u32, u32); 6] = [
@@ -54,7 +54,9 @@ pub fn run(run: &Run) -> Result<()> {
             let start = |system| Store::start(run.workspace, &servers, system, nodes, keys);
             anyhow::Ok([start(System::Raftwerk)?, start(System::Etcd)?])
         };
-        let mut rows = measure_operations(&stores(1)?, repeat_for)?;
+        let single_nodes = stores(1)?;
+        let mut rows = measure_operations(&single_nodes, repeat_for)?;
+        rows.push(measure_many_users(single_nodes, run.quick, repeat_for)?);
         rows.extend(measure_light_loads(&servers, &stores(3)?, load_seconds)?);
         results.push(rows);
         let cpu_heading = format!("{} keys: CPU, ms", grouped(keys as u64));
@@ -87,11 +89,27 @@ fn measure_operations(stores: &[Store; 2], repeat_for: Duration) -> Result<Vec<R
     Ok(rows)
 }
 
+/// The cost of a transaction whose every put is checked against many permissions.
+fn measure_many_users(stores: [Store; 2], quick: bool, repeat_for: Duration) -> Result<Row> {
+    let [users, permissions] = if quick { [300, 100] } else { [3_000, 1_000] };
+    let mut costs = Vec::new();
+    for mut store in stores {
+        let prefix = store.log_in_among(users, permissions)?;
+        let key = |index| format!("{prefix}{index}");
+        let txn = |store: &Store| store.put_all(PUTS_PER_TXN, key, &store.text.value);
+        costs.push(measure_operation(&store, Kind::Http, txn, repeat_for)?);
+    }
+    let [users, permissions] = [users, permissions].map(|count| grouped(count as u64));
+    let label =
+        format!("gateway: {PUTS_PER_TXN} puts, with {users} users and {permissions} permissions");
+    Ok(report(label, costs))
+}
+
 /// The mean cost of an operation, which is repeated until `repeat_for` has passed.
 fn measure_operation(
     store: &Store,
     kind: Kind,
-    operation: Operation,
+    operation: impl Fn(&Store) -> Result<()>,
     repeat_for: Duration,
 ) -> Result<Cost> {
     let client_before = children_cpu_micros()?;

@@ -5,12 +5,12 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_launcher::Port;
 use serde_json::{Value, json};
 
-use crate::bench::cluster::{Cluster, Servers, System, flush_page_cache, request};
+use crate::bench::cluster::{Cluster, Servers, System, flush_page_cache, request_with_headers};
 use crate::setup::command_with_etcd;
 use crate::workspace::{Workspace, command_line};
 
@@ -19,6 +19,8 @@ pub const PUTS_PER_TXN: usize = 128;
 
 /// A [`Port`] holds its UDP port on 127.0.0.1 as a lock, so DNS needs another address.
 const DNS_HOST: &str = "127.0.0.2";
+
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Every value ends with this text, which all output formats except base64 leave unchanged.
 pub const MARKER: &str = "end-of-value";
@@ -54,6 +56,8 @@ pub struct Store<'a> {
     pub binary: Keys,
     pub backup_file: PathBuf,
     dns_port: Port,
+    /// The token that HTTP requests send, once authentication is enabled.
+    token: Option<String>,
 }
 
 impl<'a> Store<'a> {
@@ -84,6 +88,7 @@ impl<'a> Store<'a> {
             binary: Keys::new("binary/", keys / 10, random.take(2_000 - MARKER.len())),
             backup_file: servers.data_dir.join(format!("{system:?}.backup")),
             dns_port,
+            token: None,
         };
         for keys in [&store.text, &store.binary] {
             store.put_all(keys.count, |index| keys.key(index), &keys.value)?;
@@ -92,6 +97,40 @@ impl<'a> Store<'a> {
         store.put_all(keys / 10, record, br#"{"host":"10.0.0.1"}"#)?;
         store.wait_until_quiet()?;
         Ok(store)
+    }
+
+    /// Adds `users` users, enables authentication, and logs in as a user whose role has `permissions`
+    /// prefixes. Returns the last prefix, which a scan of the permissions would find last.
+    pub fn log_in_among(&mut self, users: usize, permissions: usize) -> Result<String> {
+        let auth = |path: &str, body: Value| self.post(&format!("/v3/auth/{path}"), &body);
+        let login = |name| json!({"name": name, "password": "secret"});
+        for name in ["root", "app"] {
+            auth("user/add", login(name))?;
+            auth("role/add", json!({"name": name}))?;
+            auth("user/grant", json!({"user": name, "role": name}))?;
+        }
+        let tenant = |index| format!("tenants/{index:05}");
+        for index in 1..=permissions {
+            let [key, end] = ["/", "0"].map(|last| base64(tenant(index) + last));
+            let permission = json!({"permType": "READWRITE", "key": key, "range_end": end});
+            auth("role/grant", json!({"name": "app", "perm": permission}))?;
+        }
+        // The other users have no password, whose hashing would take minutes.
+        for index in 2..users {
+            let name = format!("user-{index:05}");
+            auth(
+                "user/add",
+                json!({"name": name, "options": {"no_password": true}}),
+            )?;
+        }
+        auth("enable", json!({}))?;
+        let response: Value = serde_json::from_str(&auth("authenticate", login("app"))?)?;
+        let token = response["token"]
+            .as_str()
+            .context("the login has no token")?;
+        self.token = Some(token.to_owned());
+        self.wait_until_quiet()?;
+        Ok(tenant(permissions) + "/")
     }
 
     /// Waits for work that earlier writes have started, such as a snapshot.
@@ -123,7 +162,9 @@ impl<'a> Store<'a> {
     }
 
     pub fn request(&self, line: &str, body: &str) -> Result<String> {
-        request(&self.cluster.addresses[0], line, body)
+        let token = self.token.as_ref();
+        let headers = token.map_or_default(|token| format!("Authorization: {token}\r\n"));
+        request_with_headers(&self.cluster.addresses[0], line, &headers, body, TIMEOUT)
     }
 
     pub fn post(&self, path: &str, body: &Value) -> Result<String> {
