@@ -147,6 +147,11 @@ def test_a_working_node_is_healthy_over_grpc_and_http(node):
         assert response.status == 405 and "GET" in response.headers["Allow"]
 
 
+@pytest.mark.unlike_etcd("Health/List is newer than etcd 3.5")
+def test_the_health_list_has_only_the_unnamed_service(node):
+    assert dict(node.HealthList().statuses) == {"": node.HealthCheck()}
+
+
 def test_an_alarm_makes_a_node_unhealthy_unless_it_is_excluded(full):
     assert full.json("/health", method="GET") == (503, dict(health="false", reason="ALARM NOSPACE"))
     assert full.json("/health?exclude=NOSPACE", method="GET")[0] == 200

@@ -186,6 +186,7 @@ methods! {
     "/v3electionpb.Election/Observe"          "election/observe"                User   Read       Client Selected Watch   Stop    No,                     server_streaming(lock::observe);
     "/v3electionpb.Election/Resign"           "election/resign"                 User   Read       Client Selected Lock    Stop    ByKey(RESIGN),          unary(lock::resign);
     "/grpc.health.v1.Health/Check"            ""                                Public Read       Peer   Main     Plain   Stop    No,                     unary(probes::check);
+    "/grpc.health.v1.Health/List"             ""                                Public Read       Peer   Main     Plain   Stop    No,                     unary(probes::list);
     "/grpc.health.v1.Health/Watch"            ""                                Public Read       Peer   Main     Endless Stop    No,                     server_streaming(probes::watch);
 }
 

@@ -4,7 +4,9 @@ pub mod checks;
 
 use super::maintenance::alarm_type;
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
-use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
+use super::proto::grpc::health::v1::{
+    HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse,
+};
 use crate::encoding::json::json;
 use crate::etcd::{Etcd, EtcdCall};
 use crate::limits::READY_TIMEOUT;
@@ -136,6 +138,17 @@ pub(super) async fn check(
             status: status.into(),
         }),
     }
+}
+
+/// As in etcd, the only service is the one with the empty name.
+pub(super) async fn list(
+    call: EtcdCall,
+    _: HealthListRequest,
+) -> Result<HealthListResponse, Status> {
+    let health = check(call, HealthCheckRequest::default()).await?;
+    Ok(HealthListResponse {
+        statuses: [(String::new(), health)].into(),
+    })
 }
 
 /// Sends the health status, and then each change. As gRPC's health protocol requires, an unknown

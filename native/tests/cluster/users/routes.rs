@@ -148,7 +148,7 @@ pub fn methods(key: &'static str, lease: i64) -> Vec<(&'static str, Vec<u8>, Nee
     ];
     // These methods are sent an empty request message. They are grouped by their requirement.
     for (needs, methods) in [
-        (Nothing, "Health/Check Health/Watch Auth/Authenticate Auth/AuthStatus Cluster/MemberList Maintenance/Status"),
+        (Nothing, "Health/Check Health/List Health/Watch Auth/Authenticate Auth/AuthStatus Cluster/MemberList Maintenance/Status"),
         (User, "Maintenance/Alarm"),
         (PermissionOnceAuthApplied, "Maintenance/Defragment Maintenance/Hash Maintenance/HashKV Maintenance/MoveLeader"),
         (Permission, "KV/Compact Lease/LeaseLeases Maintenance/Snapshot Cluster/MemberAdd Cluster/MemberRemove \
