@@ -25,6 +25,14 @@ const LINKS: &[(u64, u32, &str)] = &[
          iOmZhbHNlLCJzdGlja2luZXNzIjpmYWxzZX19AgADMv-0FBYBBQABeAE0TuT8Fw0CAgQFAwECA0_k_BcWAQUAAXg\
          BNQCTFgEA7AEB7QGkzDwWAQEAAXgBNgCuFgEBhgK0tkCF4_yKBgAAgOS35g",
     ),
+    // The same run as 0.11.0 shares it, in format 3, whose links have the fingerprint.
+    (
+        262,
+        0x4b5f_389e,
+        "3BaqeAVh7InBhcGVyX2xvZyI6dHJ1ZSwic3dpdGNoZXMiOnsiY2hlY2tfcXVvcnVtIjpmYWxzZSwicHJlX3ZvdGU\
+         iOmZhbHNlLCJzdGlja2luZXNzIjpmYWxzZX19AgADMv-0FBYBBQABeAE0TuT8Fw0CAgQFAwECA0_k_BcWAQUAAXg\
+         BNQCTFgEA7AEB7QGkzDwWAQEAAXgBNgCuFgEBhgK0tkCe8fzaBAAAn1y0VA",
+    ),
     // A write, the leader's crash and another write.
     (
         187,
