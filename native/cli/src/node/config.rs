@@ -307,6 +307,7 @@ impl Setting {
         // Run the flag's own parser on the value, through a command with one positional argument.
         let validator = Arg::new("value")
             .value_parser(self.flag.get_value_parser().clone())
+            .ignore_case(self.flag.is_ignore_case_set())
             .value_delimiter(self.flag.get_value_delimiter());
         // The first argument is the program name, and `--` lets the value begin with a dash.
         let args = ["".into(), "--".into(), value.clone()];
