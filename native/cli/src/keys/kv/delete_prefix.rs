@@ -4,7 +4,7 @@
 //! rerunning the command deletes the rest. It reports a definite failure only if no key was
 //! deleted.
 
-use super::estimate::check_undo;
+use super::estimate::{NO_UNDO, check_undo};
 use super::list::key;
 use super::pages::request_page;
 use super::undo::Undo;
@@ -40,10 +40,7 @@ pub async fn delete_prefix(
         undo: (!dry_run && !flags.yes).then(|| Undo::new(prefix, &flags.client_flags)),
         sends_single_keys: false,
     };
-    if !flags.yes {
-        check_undo(endpoints, prefix, dry_run).await?;
-    }
-    let result = deletion.run(endpoints.clone(), prefix, dry_run).await;
+    let result = deletion.run(endpoints.clone(), prefix, flags).await;
     let count = deletion.count;
     let keys = if count == 1 { "key" } else { "keys" };
     match result {
@@ -55,7 +52,7 @@ pub async fn delete_prefix(
             json!({ "deleted": count }),
             format!("deleted {count} {keys}"),
         )),
-        Err(failure) if dry_run => Err(failure),
+        Err(failure) if dry_run || failure.kind == NO_UNDO => Err(failure),
         Err(mut failure) => {
             let prefix = name(prefix);
             failure.detail +=
@@ -94,8 +91,12 @@ impl Deletion<'_> {
         &mut self,
         mut endpoints: Endpoints,
         prefix: &[u8],
-        dry_run: bool,
+        flags: &DelFlags,
     ) -> Result<(), Failure> {
+        let dry_run = flags.dry_run;
+        if !flags.yes {
+            check_undo(&endpoints, prefix, dry_run).await?;
+        }
         let start = format!(
             "/v1/kv?limit=1000&keys_only=true&prefix={}",
             percent_encode(prefix)

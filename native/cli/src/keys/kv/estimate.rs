@@ -14,7 +14,7 @@ use raftwerk_wire::metrics::{format_size, pluralize};
 use serde::Deserialize;
 
 /// The error kind of the rejection.
-const NO_UNDO: &str = "no_undo";
+pub const NO_UNDO: &str = "no_undo";
 
 /// What the history needs for one delete, in addition to the key and its value.
 const HISTORY_BYTES_PER_KEY: u64 = 200;
