@@ -139,17 +139,24 @@ async fn enter_cuts_off_without_the_focus() -> Result<()> {
 }
 
 #[tokio::test]
-async fn focus_stays_nearby_after_a_cut() -> Result<()> {
-    for (query, focused) in [
-        ("", ".action-bar :focus"),
-        ("&lesson=figure-8", "#lesson .row > :focus"),
+async fn focus_stays_nearby_after_picking_a_side() -> Result<()> {
+    // A cut leaves a lesson's script, and so brings up the action bar.
+    for (query, key, focused) in [
+        ("", "Enter", ".action-bar :focus"),
+        (
+            "&lesson=figure-8",
+            "Enter",
+            ".action-bar :focus, #lesson :focus",
+        ),
+        ("&lesson=figure-8", "Escape", "#lesson .row > :focus"),
     ] {
         let (browser, _server) = open_playground_with(Viewport::DESKTOP, query).await?;
         browser.press("1").await?;
         browser.press("p").await?;
         browser.find("[data-action=cut-off]:focus").await?;
-        browser.press("Enter").await?;
-        browser.find(".island[data-quorum=false]").await?;
+        browser.press(key).await?;
+        let has_ended = "return !document.querySelector('[data-action=cut-off]')";
+        browser.wait_for(has_ended).await?;
         browser.find(focused).await?;
     }
     Ok(())
