@@ -140,17 +140,14 @@ async fn enter_cuts_off_without_the_focus() -> Result<()> {
 
 #[tokio::test]
 async fn focus_stays_nearby_after_picking_a_side() -> Result<()> {
-    // A cut leaves a lesson's script, and so brings up the action bar.
+    let (browser, server) = open_playground(Viewport::DESKTOP).await?;
+    // A guided lesson has an action bar only while the user picks.
     for (query, key, focused) in [
-        ("", "Enter", ".action-bar :focus"),
-        (
-            "&lesson=figure-8",
-            "Enter",
-            ".action-bar :focus, #lesson :focus",
-        ),
-        ("&lesson=figure-8", "Escape", "#lesson .row > :focus"),
+        ("mode=playground", "Enter", ".action-bar :focus"),
+        ("lesson=figure-8", "Escape", "#lesson .row > :focus"),
     ] {
-        let (browser, _server) = open_playground_with(Viewport::DESKTOP, query).await?;
+        browser.goto(&format!("{}?{query}", server.url())).await?;
+        browser.find("[data-node='1']").await?;
         browser.press("1").await?;
         browser.press("p").await?;
         browser.find("[data-action=cut-off]:focus").await?;
