@@ -79,6 +79,7 @@
 //! | `addition`   | how a node with an id becomes a member                                   |
 //! | `address`    | where a node looks for its peers                                         |
 //! | `introduction` | what a dialing node claims, and which former members it probes         |
+//! | `node_key`   | whether a peer without TLS has proved that it is a node, and needs to    |
 //! | `handshake`  | whether two nodes may connect, and the reasons for a rejection           |
 //! | `participation` | whether a node may have lost its data; `exclusion` has the messages   |
 //! | `rivals`     | whether a node that meets another cluster stops or warns                 |
@@ -103,6 +104,7 @@ pub mod joining;
 pub mod lifecycle;
 mod locations;
 mod monitor;
+pub mod node_key;
 mod participation;
 mod peer_set;
 mod plan;

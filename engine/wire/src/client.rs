@@ -33,6 +33,8 @@ pub const HEADER_SESSION: &str = "raftwerk-session";
 pub const HEADER_SEQUENCE: &str = "raftwerk-sequence";
 /// Set on a forwarded request, so that it is forwarded only once.
 pub const HEADER_FORWARDED: &str = "raftwerk-forwarded";
+/// Without TLS, proves that a node has forwarded or relayed a request.
+pub const HEADER_PROOF: &str = "raftwerk-proof";
 /// As the `Accept` header of a list: a value that is not valid text is sent only in base64. Unlike
 /// a `Raftwerk-` header, this needs no CORS preflight, and 0.10.0 ignores it.
 pub const JSON_WITH_BASE64: &str = "application/json; binary=base64";

@@ -100,7 +100,7 @@ routes! {
     CreateToken    POST   "/v1/tokens"               Public     Read   No     Client Own      No      Whole  Check Store  Check   No     Forward Poll;
     GetAccess      GET    "/v1/access"               Root       Read   No     Client Shared   Yes     Whole  Check Reject Check   No     Forward Poll;
     ChangeAccess   POST   "/v1/access"               Root       Read   Always Client Shared   No      Whole  Check Reject Check   No     Forward Poll;
-    Backup         GET    "/v1/backup"               Root       Read   Always Client Shared   Yes     Stream Check Store  Check   No     Forward No;
+    Backup         GET    "/v1/backup"               Root       Read   Always Client Shared   Yes     Stream Proxy Store  Check   No     Forward No;
     Restore        POST   "/v1/restore"              Root       Always Always Client Shared   No      Whole  Check Store  Check   No     Forward No;
     Compact        POST   "/v1/compact"              Root       Read   Always Client Shared   No      Whole  Check Store  Check   No     Forward No;
     ListAlarms     GET    "/v1/alarms"               Root       Read   No     Client Shared   Yes     Whole  Check Reject Check   No     Forward No;
@@ -115,9 +115,9 @@ routes! {
     ChangeRanges   POST   "/v1/ranges"               Root       Always Always Client Reserved No      Whole  Check Reject Check   No     Forward Console;
     PlanRanges     POST   "/v1/ranges/plan"          Root       Always No     Client Reserved No      Whole  Check Reject Check   No     Forward Console;
     // Between nodes. The handler of the statistics hides key names from anyone but root.
-    Peer           GET    "/v1/peer"                 Public     Read   No     Nodes  Reserved Yes     Socket Check Ignore Check   No     No      No;
-    Forwarding     ANY    "/v1/propose"              Root       Read   No     Nodes  Reserved No      Tunnel Check Ignore Check   No     No      No;
-    ReserveId      POST   "/v1/cluster/ids"          NodeOrRoot Always Always Nodes  Reserved No      Whole  Check Ignore Check   No     Forward No;
+    Peer           GET    "/v1/peer"                 Public     Read   No     Entry  Reserved Yes     Socket Check Ignore Check   No     No      No;
+    Forwarding     ANY    "/v1/propose"              Root       Read   No     Entry  Reserved No      Tunnel Check Ignore Check   No     No      No;
+    ReserveId      POST   "/v1/cluster/ids"          NodeOrRoot Always Always Entry  Reserved No      Whole  Check Ignore Check   No     Forward No;
     NodeStatistics GET    "/v1/cluster/figures"      NodeOrRoot Read   No     Nodes  Reserved Yes     Whole  Check Ignore Check   No     Forward No;
     // The console. Its probe tells an unknown caller no more than etcd's public status does.
     ConsoleProbe   GET    "/v1/cluster/console"      Public     Read   No     Client Reserved Yes     Whole  Check Ignore Skip    No     Own     Console;

@@ -79,7 +79,8 @@ pub(crate) async fn collect<T: Send + 'static>(
             body: COLLECTED_BYTES,
         };
         let url = main.node.url(node)? + target;
-        let headers = credentials.clone();
+        let mut headers = credentials.clone();
+        main.node.peers.prove_request(node, &mut headers).ok()?;
         let client = &main.node.peers.client;
         let response = client.request(Method::GET, &url, headers, "", limits).await;
         let body = response

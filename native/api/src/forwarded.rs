@@ -3,7 +3,7 @@
 
 use crate::forwarding;
 use crate::forwarding::{ForwardedRequest, ForwardedResponse};
-use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
+use crate::limits::{FORWARD_TIMEOUT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
 use crate::problems;
 use crate::service::backup::pins::execute_step;
 use crate::service::compaction::compaction_steps;
@@ -27,19 +27,49 @@ use raftwerk_net::limits::{BUDGET_SMALL, FORWARDED_REQUESTS};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
+use raftwerk_node::admission::node_key::{Proof, Response, Stance, Tag};
+use raftwerk_peers::proofs::Pending;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
+use std::future::ready;
 use std::pin::pin;
+use tokio::io::AsyncReadExt;
+use tokio::time::timeout;
 
 /// Serves the forwarded requests of another node until it or this one stops.
-pub(crate) async fn serve(groups: &GroupRouter, upgrade: OnUpgrade) -> Option<()> {
-    let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
+pub(crate) async fn serve(
+    groups: &GroupRouter,
+    pending: Pending,
+    upgrade: OnUpgrade,
+) -> Option<()> {
+    let (mut reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
+    let peers = &groups.node.peers;
+    let is_proven = match pending {
+        Pending::Certified => true,
+        Pending::Unproven => false,
+        Pending::Challenged(exchange) => {
+            let proof = timeout(FORWARD_TIMEOUT, reader.read_u128())
+                .await
+                .ok()?
+                .ok()?;
+            peers.verify(&exchange, Response::with_proof(Tag(proof))) == Proof::Connection
+        }
+    };
+    if !is_proven && !peers.stance().accepts_unproven() {
+        return forwarding::write(
+            &mut writer,
+            &forwarding::encode([ForwardedResponse::default()]),
+        )
+        .await;
+    }
     let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
     let relayer = Relayer::new(&groups.node);
     let replies = requests
         .take_until(groups.main.closed())
+        // Authentication may have been enabled since the connection was opened.
+        .take_while(|_| ready(is_proven || peers.stance() != Stance::Strict))
         .map(|request| reply(groups, &relayer, request))
         .buffer_unordered(FORWARDED_REQUESTS as usize);
     // The last response has the default ID, 0. It tells the peer that the requests that are still

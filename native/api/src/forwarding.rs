@@ -210,12 +210,11 @@ impl Forwarder {
         }
         let (queue, receiver) = mpsc::unbounded_channel();
         let _ = queue.send(queued);
-        let client = self.peers.client.clone();
         let url = self.peers.address(node).filter(is_current);
         tokio::spawn(background::serve(connection::run(
-            client,
+            Arc::clone(&self.peers),
+            node,
             url.clone(),
-            self.peers.links.connect_timeout(node),
             traffic_class,
             receiver,
         )));

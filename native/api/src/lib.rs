@@ -49,12 +49,12 @@ pub use service::groups::old_map;
 pub use service::local_node::NodeChannels;
 
 use crate::limits::PEER_READ_BYTES;
-use axum::Router;
 use axum::body::Body;
 use axum::extract::{FromRef, State};
 use axum::handler::Handler;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Router};
 use console::Console;
 use console::stats::Sampler;
 use console::{browse, chaos, history, observe, poll, probe, stats};
@@ -87,6 +87,7 @@ use raftwerk_net::listener;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::streaming::Endless;
 use raftwerk_net::tls::Remote;
+use raftwerk_peers::proofs::Pending;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::routes::{Ports, Route};
@@ -308,18 +309,33 @@ impl listener::Protocols for Api {
         self.groups.node.request_limits.value_bytes + limits::GRPC_EXCESS_BYTES
     }
 
-    fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            forwarded::serve(&self.groups, upgrade)
-                .await
-                .unwrap_or_default()
-        })
+    fn admits_as_node(&self, proof: Option<&[u8]>) -> bool {
+        self.groups.node.peers.admits_request(proof)
+    }
+
+    fn open_forwarding(
+        self: Arc<Self>,
+        remote: &Remote,
+        request: &HeaderMap,
+        upgrade: OnUpgrade,
+    ) -> Result<(HeaderMap, BoxFuture<'static, ()>), ApiError> {
+        let peers = &self.groups.node.peers;
+        let mut response = HeaderMap::new();
+        let pending = peers.challenge(remote.is_node, request, &mut response);
+        if matches!(pending, Pending::Unproven) && !peers.stance().accepts_unproven() {
+            return Err(listener::not_a_node());
+        }
+        let serve = async move {
+            forwarded::serve(&self.groups, pending, upgrade).await;
+        };
+        Ok((response, Box::pin(serve)))
     }
 }
 
 /// `GET /v1/peer`: accepts a WebSocket connection from another node.
 async fn peer(
     State(main): State<Arc<GroupHandle>>,
+    Extension(remote): Extension<Arc<Remote>>,
     headers: HeaderMap,
     upgrade: Upgrade,
 ) -> HttpResult {
@@ -333,10 +349,18 @@ async fn peer(
         .max_message_size(MAX_FRAME_BYTES)
         .max_frame_size(MAX_FRAME_BYTES);
     let peers = Arc::clone(&main.node.peers);
-    let introduction = raftwerk_peers::introduction::respond(&peers, &headers);
+    let mut introduction = raftwerk_peers::introduction::respond(&peers, &headers);
+    let pending = peers.challenge(remote.is_node, &headers, &mut introduction);
+    // 0.11.0 sends an introduction, and gets a reason that it can log.
+    if matches!(pending, Pending::Unproven)
+        && raftwerk_peers::introduction::read(&headers).is_none()
+        && !peers.stance().accepts_unproven()
+    {
+        return Err(listener::not_a_node());
+    }
     let mut response = upgrade.on_upgrade(async move |socket| {
         let stopped = reached(main.node.phases.clone(), ShutdownPhase::Stopped);
-        raftwerk_peers::accept::serve(&main.node.peers, headers, socket, stopped).await;
+        raftwerk_peers::accept::serve(&main.node.peers, headers, pending, socket, stopped).await;
     });
     // Tell the peer this node's version, and whether authentication is enabled.
     peers.levels.add_to(response.headers_mut());

@@ -80,8 +80,8 @@ pub struct ApiOptions {
     /// the revision. Values are never logged. Set it on all nodes.
     #[arg(long, value_name = "PREFIXES", value_delimiter = ',')]
     pub audit_prefixes: Vec<String>,
-    /// Allow enabling authentication although --listen has no TLS. Anyone who can reach that
-    /// address can then bypass authentication by posing as a node.
+    /// Accept nodes without a proof, as a rollback to 0.11.0 needs. Without TLS, anyone who can reach
+    /// --listen can then bypass authentication.
     #[arg(long)]
     pub trusted_network: bool,
     /// Resource limits.
@@ -142,8 +142,6 @@ pub struct NodeInfo {
     pub client_urls: Vec<String>,
     /// Whether `--client-ca` is set, so that users can log in without a password.
     pub accepts_client_certs: bool,
-    /// Whether authentication would protect nothing, because any client can use the peer routes.
-    pub lets_clients_pose_as_nodes: bool,
     /// Whether `--expect` is set, so that the cluster manages its own membership.
     pub autoscales: bool,
     /// How long range replicas may rely on the range map after the leader of `main` confirms it.

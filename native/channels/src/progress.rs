@@ -30,6 +30,7 @@ pub struct Progress {
     history_bytes: AtomicU64,
     watch_bytes: AtomicU64,
     restoring: AtomicBool,
+    has_leader: AtomicBool,
     has_seen_leader: AtomicBool,
     is_leader: AtomicBool,
     is_campaigning: AtomicBool,
@@ -59,6 +60,7 @@ impl Progress {
         self.applied.store(view.applied().0, Relaxed);
         self.revision.store(store.revision(), Relaxed);
         self.restoring.store(store.is_importing(), Relaxed);
+        self.has_leader.store(view.leader().is_some(), Relaxed);
         if view.leader().is_some() {
             self.has_seen_leader.store(true, Relaxed);
         }
@@ -185,6 +187,11 @@ impl Progress {
     /// Whether an unfinished restore blocks writes.
     pub fn is_restoring(&self) -> bool {
         self.restoring.load(Relaxed)
+    }
+
+    /// Whether a leader is known.
+    pub fn has_leader(&self) -> bool {
+        self.has_leader.load(Relaxed)
     }
 
     /// Whether a leader has been known at any time since startup.

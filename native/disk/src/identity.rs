@@ -10,6 +10,7 @@
 //! | `identity.json`  | Layout version, cluster, node, disk ID and initial members       |
 //! | `peers.json`     | The disk ID that each peer presented first                       |
 //! | `addresses.json` | Each peer's address                                              |
+//! | `node-key.json`  | The secret with which nodes prove themselves without TLS         |
 //! | `levels.json`    | Each peer's last known feature level                             |
 //! | `removed.json`   | Whether this node knows that it was removed                      |
 //! | `forgot.json`    | Peers that report that this node lost its data                   |
@@ -76,6 +77,9 @@ pub const LOCATIONS_FILE: &str = "locations.json";
 
 /// What the node has decided about other clusters.
 pub const RIVALS_FILE: &str = "rivals.json";
+
+/// The keys with which nodes prove themselves without TLS.
+pub const NODE_KEY_FILE: &str = "node-key.json";
 
 /// The operating system's random number generator failed.
 #[derive(Debug, thiserror::Error)]

@@ -278,6 +278,8 @@ impl Inspection {
             self.read_or_report(path, crate::identity::LOCATIONS_FILE);
         let _verdicts: Option<raftwerk_node::admission::Verdicts> =
             self.read_or_report(path, crate::identity::RIVALS_FILE);
+        let _keyring: Option<raftwerk_node::admission::node_key::Keyring> =
+            self.read_or_report(path, crate::identity::NODE_KEY_FILE);
         let _disk_ids: Option<BTreeMap<u64, String>> = self.read_or_report(path, "peers.json");
         let _data_loss_reports: Option<Vec<u64>> = self.read_or_report(path, "forgot.json");
         let _join_state: Option<JoinState> = self.read_or_report(path, JOINING_FILE);

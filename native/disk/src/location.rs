@@ -6,8 +6,8 @@
 //! version created it.
 
 use crate::identity::{
-    DATA_LOSS_FILE, Identity, JOINING_FILE, LOCATIONS_FILE, PORT_FILE, RANGES, RIVALS_FILE,
-    read_json,
+    DATA_LOSS_FILE, Identity, JOINING_FILE, LOCATIONS_FILE, NODE_KEY_FILE, PORT_FILE, RANGES,
+    RIVALS_FILE, read_json,
 };
 use crate::older_versions;
 use crate::recover::switch;
@@ -66,10 +66,10 @@ const NO_IDENTITY: &str = "identity.json is missing";
 
 /// Files that a node writes only after `identity.json`.
 #[rustfmt::skip]
-const AFTER_IDENTITY: [&str; 13] = [
+const AFTER_IDENTITY: [&str; 14] = [
     "addresses.json", "applied", DATA_LOSS_FILE, "levels.json", "members.json", "peers.json", RANGES,
     older_versions::ranges::NESTED_LOG_FLAG, "removed.json", "snapshots", "used.json", LOCATIONS_FILE,
-    RIVALS_FILE,
+    RIVALS_FILE, NODE_KEY_FILE,
 ];
 
 /// Name prefixes of files that can exist without `identity.json`. `before-re` matches the old files

@@ -1,6 +1,8 @@
 //! Tells files that this user may not access from damaged ones, whose remedy would discard data.
 
-use crate::identity::{DATA_LOSS_FILE, JOINING_FILE, LOCATIONS_FILE, RANGES, RIVALS_FILE};
+use crate::identity::{
+    DATA_LOSS_FILE, JOINING_FILE, LOCATIONS_FILE, NODE_KEY_FILE, RANGES, RIVALS_FILE,
+};
 use crate::snapshots::directory::parse;
 use crate::wal::{WATERMARK, segment_number};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
@@ -11,9 +13,9 @@ use std::path::{Path, PathBuf};
 /// The small files that a start depends on. They are replaced by renaming, so they need not be
 /// writable.
 #[rustfmt::skip]
-const SMALL_FILES: [&str; 8] = [
+const SMALL_FILES: [&str; 9] = [
     "identity.json", "addresses.json", "peers.json", "removed.json", DATA_LOSS_FILE, JOINING_FILE,
-    LOCATIONS_FILE, RIVALS_FILE,
+    LOCATIONS_FILE, RIVALS_FILE, NODE_KEY_FILE,
 ];
 
 /// This user may not access the file at this path.

@@ -38,6 +38,8 @@ pub struct CallHeaders {
     pub range: Bytes,
     /// `raftwerk-forwarded`: a node without a replica of the range has forwarded this call.
     pub forwarded: bool,
+    /// `raftwerk-proof`: that node's proof, if it has no TLS.
+    pub proof: Option<Bytes>,
 }
 
 impl CallHeaders {
@@ -59,6 +61,7 @@ impl CallHeaders {
                 b"token" | b"authorization" => head.token = value.clone(),
                 b"raftwerk-range" => head.range = value.clone(),
                 b"raftwerk-forwarded" => head.forwarded = true,
+                b"raftwerk-proof" => head.proof = Some(value.clone()),
                 b"hasleader" => head.needs_leader = value == "true",
                 _ => {}
             }

@@ -11,16 +11,18 @@ mod socket;
 
 pub use crate::hangup::Hangup;
 pub use connection::{FORWARDING_PROTOCOL, is_reserved_for};
-pub use peer_port::{NodesOnly, is_relayed, mark_relayed};
+pub use peer_port::{NodesOnly, is_relayed, mark_relayed, not_a_node};
 pub use policy::ListenerPolicy;
 
 use crate::grpc::{CallHeaders, Messages, Responses};
 use crate::open_files::SocketLimits;
 use crate::pace::Capacity;
+use crate::problem::ApiError;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::streaming::Endless;
 use crate::tls::Remote;
 use axum::Router;
+use axum::http::HeaderMap;
 use connection::connection;
 use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt, stream};
@@ -67,8 +69,20 @@ pub trait Protocols: Send + Sync {
     /// The maximum size of a gRPC request message.
     fn max_message_bytes(&self) -> usize;
 
-    /// Serves a connection over which another node forwards requests.
-    fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()>;
+    /// Whether a plaintext request with this proof may act as a node's.
+    fn admits_as_node(&self, proof: Option<&[u8]>) -> bool;
+
+    /// Accepts a connection over which another node wants to forward requests. Returns headers for
+    /// the response, and the future that serves the connection afterward.
+    ///
+    /// # Errors
+    /// The dialer cannot be a node.
+    fn open_forwarding(
+        self: Arc<Self>,
+        remote: &Remote,
+        request: &HeaderMap,
+        upgrade: OnUpgrade,
+    ) -> Result<(HeaderMap, BoxFuture<'static, ()>), ApiError>;
 }
 
 /// Opens a listening socket with the largest backlog that the system allows. `[::]` also accepts IPv4.

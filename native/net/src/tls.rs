@@ -94,7 +94,8 @@ pub struct Remote {
     pub common_name: Option<String>,
     /// Whether it presented a valid peer certificate.
     pub is_node: bool,
-    /// Whether it may use the routes for nodes. On a peer port without TLS, anyone may.
+    /// Whether it may be a node: it has a peer certificate, or uses a peer port without TLS. The
+    /// listener then checks the proof of each request that needs one.
     pub may_use_node_routes: bool,
 }
 

@@ -5,12 +5,13 @@
 //! intact. Silence also closes the connection, since the dialer pings regularly (see `keepalive`).
 
 use crate::handshake::{
-    CLOSE_GOING_AWAY, CLOSE_REJECTED, ProtocolError, close_code, decode_handshake, handle_close,
-    handshake_for, truncate_reason, validate_sender,
+    CLOSE_GOING_AWAY, CLOSE_REJECTED, NEEDS_PROOF, ProtocolError, close_code, decode_handshake,
+    handle_close, handshake_for, reject_unproven, truncate_reason, validate_sender,
 };
 use crate::keepalive::{max_setup_timeout, peer_timeout, silence_timeout};
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS, PROBE_HOLD};
 use crate::link_history::MEMBERS_CHANGED;
+use crate::proofs::Pending;
 use crate::transit::TransitReporter;
 use crate::{Peers, introduction};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
@@ -19,6 +20,7 @@ use parking_lot::Mutex;
 use raftwerk_core::Body;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_node::admission::HandshakeError;
+use raftwerk_node::admission::node_key::{Proof, Purpose, Stance};
 use raftwerk_wire::entries::first_corrupt;
 use raftwerk_wire::frame::{self, Chunk, ChunkAck, Frame, Incoming, PeerHello};
 use raftwerk_wire::ids::NodeId;
@@ -35,6 +37,9 @@ const PROTOCOL_ERROR: u16 = 1_002;
 
 /// How long a peer has to acknowledge that a connection is closed on purpose.
 const GOODBYE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The limit on the response to a challenge, which anyone may send.
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 /// The number of distinct rejections that are not logged again. Several peers may take turns.
 const RECENT_REJECTIONS: usize = 16;
@@ -88,6 +93,7 @@ impl Drop for Registration<'_> {
 pub async fn serve(
     peers: &Arc<Peers>,
     headers: HeaderMap,
+    pending: Pending,
     mut socket: WebSocket,
     stopped: impl Future<Output = ()>,
 ) {
@@ -95,15 +101,35 @@ pub async fn serve(
         return close(&mut socket, CLOSE_REJECTED, "too many connections").await;
     };
     tokio::select! {
-        () = accept(peers, &headers, &mut socket) => {}
+        () = accept(peers, &headers, &pending, &mut socket) => {}
         () = stopped => close_on_purpose(&mut socket, "it has stopped").await,
     }
 }
 
-async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket) {
+async fn accept(
+    peers: &Arc<Peers>,
+    headers: &HeaderMap,
+    pending: &Pending,
+    socket: &mut WebSocket,
+) {
     let theirs = introduction::read(headers);
-    if let Some(theirs) = &theirs {
+    let needs_proof = theirs.as_ref().is_some_and(|theirs| {
+        theirs.cluster == peers.hello.cluster.to_string() && !peers.believes_unproven()
+    });
+    if let Some(theirs) = theirs.as_ref().filter(|_| !needs_proof) {
         introduction::handle(peers, theirs);
+    }
+    let limit = max_setup_timeout(peers.timing.election_max);
+    let proof = peer_timeout(limit, read_proof(peers, pending, socket)).await;
+    let Some(proof) = proof.flatten() else { return };
+    if matches!(pending, Pending::Challenged(exchange) if exchange.opening.purpose != Purpose::Link)
+    {
+        return;
+    }
+    if let Some(theirs) = &theirs {
+        if needs_proof && proof != Proof::None {
+            introduction::handle(peers, theirs);
+        }
         if theirs.is_probe {
             if !theirs.knew_member {
                 let _ = timeout(PROBE_HOLD, socket.recv()).await;
@@ -111,7 +137,6 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
             return;
         }
     }
-    let limit = max_setup_timeout(peers.timing.election_max);
     let peer_hello = match peer_timeout(limit, read_handshake(socket)).await.flatten() {
         Some(Ok(peer_hello)) => peer_hello,
         Some(Err(err)) => {
@@ -121,6 +146,10 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
         None => return,
     };
     let node = peer_hello.node;
+    if proof != Proof::Connection && !peers.stance().accepts_unproven() {
+        let reason = reject_unproven(peers, &peer_hello);
+        return reject(peers, &peer_hello, headers, proof, &reason, socket).await;
+    }
     let (closer, closed) = oneshot::channel();
     let registration = Registration {
         peers,
@@ -131,17 +160,7 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
     let accepted = validate_sender(peers, &peer_hello, theirs.as_ref()).await;
     let accepted = accepted.and_then(|()| peers.levels.on_handshake(node, headers));
     if let Err(reason) = accepted {
-        // Each former peer retries forever, which would bury the advice for a node that lost its data.
-        if !peers.records.has_lost_data() || peer_hello.cluster == peers.hello.cluster {
-            log_rejection(peers, node, &reason);
-        }
-        if peer_hello.initial_members_checksum != peers.hello.initial_members_checksum {
-            // This node may be the one at fault: it may have been wiped, and restarted with other
-            // initial members. The peer would notice the new data directory in this node's
-            // handshake, so let the peer see that handshake and reject it.
-            await_rejection(peers, &peer_hello, headers, socket).await;
-        }
-        return close(socket, close_code(&reason), &reason.to_string()).await;
+        return reject(peers, &peer_hello, headers, proof, &reason, socket).await;
     }
     peers
         .contacts
@@ -159,7 +178,47 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
     if socket.send(Ws::Binary(hello.into())).await.is_err() {
         return;
     }
-    receive_frames(peers, &peer_hello, headers, registration, socket).await;
+    receive_frames(peers, &peer_hello, headers, proof, registration, socket).await;
+}
+
+/// Reads the response to this node's challenge, if it has sent one. Returns `None` if none arrives.
+async fn read_proof(
+    peers: &Arc<Peers>,
+    pending: &Pending,
+    socket: &mut WebSocket,
+) -> Option<Proof> {
+    match pending {
+        Pending::Certified => Some(Proof::Connection),
+        Pending::Unproven => Some(Proof::None),
+        Pending::Challenged(exchange) => {
+            let frame = socket.recv().await?.ok()?.into_data();
+            let json = Some(&frame).filter(|frame| frame.len() <= MAX_RESPONSE_BYTES)?;
+            Some(peers.verify(exchange, serde_json::from_slice(json).ok()?))
+        }
+    }
+}
+
+async fn reject(
+    peers: &Arc<Peers>,
+    peer_hello: &PeerHello,
+    headers: &HeaderMap,
+    proof: Proof,
+    reason: &HandshakeError,
+    socket: &mut WebSocket,
+) {
+    // Each former peer retries forever, which would bury the advice for a node that lost its data.
+    if !peers.records.has_lost_data() || peer_hello.cluster == peers.hello.cluster {
+        log_rejection(peers, peer_hello.node, reason);
+    }
+    // This node may be the one at fault: it may have been wiped, and so have lost its keys or been
+    // restarted with other initial members. The peer would notice the new data directory in this
+    // node's handshake, so let the peer see that handshake and reject it.
+    let may_be_wiped = peer_hello.initial_members_checksum != peers.hello.initial_members_checksum
+        || (matches!(reason, HandshakeError::Unproven(_)) && peers.may_be_wiped());
+    if may_be_wiped && (proof == Proof::Connection || peers.believes_unproven()) {
+        await_rejection(peers, peer_hello, headers, socket).await;
+    }
+    close(socket, close_code(reason), &reason.to_string()).await;
 }
 
 /// Logs why an incoming connection from `node` was rejected, without repeating the same message.
@@ -228,6 +287,7 @@ async fn receive_frames(
     peers: &Arc<Peers>,
     peer_hello: &PeerHello,
     headers: &HeaderMap,
+    proof: Proof,
     mut registration: Registration<'_>,
     socket: &mut WebSocket,
 ) {
@@ -240,6 +300,9 @@ async fn receive_frames(
             received = peer_timeout(idle_timeout, socket.recv()) => received,
             _ = &mut registration.closed => return close_on_purpose(socket, MEMBERS_CHANGED).await,
         };
+        if proof != Proof::Connection && peers.stance() == Stance::Strict {
+            return close_on_purpose(socket, NEEDS_PROOF).await;
+        }
         if let Some(Some(Ok(Ws::Binary(bytes)))) = &received {
             peers.metrics.peer_received_bytes.inc_by(bytes.len() as u64);
         }

@@ -11,11 +11,13 @@
 
 use crate::connector::{self, Connector};
 use crate::handshake::{
-    self, CLOSE_GOING_AWAY, close_code, decode_handshake, rejection_of, truncate_reason,
+    self, CLOSE_GOING_AWAY, CLOSE_REJECTED, NEEDS_PROOF, close_code, decode_handshake,
+    rejection_of, truncate_reason,
 };
 use crate::keepalive::{max_setup_timeout, peer_timeout, ping_interval};
 use crate::limits::{PEER_CONNECT, PEER_REJECTED_BACKOFF, PEER_UNSENT_BYTES, PEER_WRITE_BATCH};
 use crate::link::{Link, MAX_REASONS};
+use crate::proofs::Outcome;
 use crate::queue::Outgoing;
 use crate::transit::{self, TransitReporter};
 use crate::writer::Writer;
@@ -24,9 +26,10 @@ use futures_util::stream::SplitStream;
 use futures_util::{SinkExt, StreamExt};
 use hyper::http::HeaderMap;
 use raftwerk_channels::clock;
-use raftwerk_core::{Span, Timing};
+use raftwerk_core::{Body, Span, Timing};
 use raftwerk_net::client::{self, Stream, connect};
-use raftwerk_node::admission::{DuplicateCheck, PROBE_INTERVAL, Rejection};
+use raftwerk_node::admission::node_key::{Purpose, Stance};
+use raftwerk_node::admission::{DuplicateCheck, HandshakeError, PROBE_INTERVAL, Rejection};
 use raftwerk_wire::client::HEADER_NODE;
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
 use raftwerk_wire::ids::NodeId;
@@ -35,6 +38,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message as Ws;
@@ -54,6 +58,9 @@ const HANDSHAKE_ROUND_TRIPS: u32 = 4;
 
 /// The initial backoff.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
+
+/// The first and the longest delay between attempts to share keys with a connected peer.
+const KEY_SHARING_DELAYS: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(5)];
 
 /// Exponential backoff between connection attempts.
 struct Backoff {
@@ -178,19 +185,20 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 }
                 disconnect
             }
-            Ok(socket) => {
+            Ok(Handshake { socket, proof, .. }) => {
                 let has_moved = link.address().mark_reached(&url);
                 if has_moved {
                     info!(parent: &peers.span, "node {} has moved to {url}", link.id);
                     peers.persist_addresses();
                 }
+                *link.verified.lock() = proof.verified;
                 peers.links.on_connected(link);
                 candidate_errors.clear();
                 handshake_timeout = connect_timeout;
                 duplicate_check = DuplicateCheck::default();
                 backoff = Backoff::new(&peers.timing);
                 let mut silence = Duration::ZERO;
-                let disconnect = run_connection(peers, link, socket, &mut silence).await;
+                let disconnect = run_connection(peers, link, socket, &proof, &mut silence).await;
                 // A peer that has missed a ping failed when it fell silent, long before the timeout.
                 let mut failed_at = Instant::now();
                 if silence > 2 * ping_interval(peers.timing.election_min) {
@@ -249,7 +257,7 @@ async fn open(
     url: &PeerUrl,
     connector: &mut Connector,
     handshake_timeout: &mut Duration,
-) -> Result<Socket, Disconnect> {
+) -> Result<Handshake, Disconnect> {
     let authority = url.authority.as_str();
     let attempt = |limit| connector::attempt(&peers.client, url, limit);
     let connected = connector.connect(url, attempt).await;
@@ -284,6 +292,7 @@ struct Handshake {
     socket: Socket,
     peer_hello: PeerHello,
     headers: HeaderMap,
+    proof: Outcome,
 }
 
 /// Checks that the expected node responded, and that this node may talk to it.
@@ -292,15 +301,24 @@ async fn admit(
     link: &Link,
     peer_url: &PeerUrl,
     mut handshake: Handshake,
-) -> Result<Socket, Disconnect> {
-    if let Err(rejection) = handshake::validate_response(peers, &handshake.peer_hello).await {
+) -> Result<Handshake, Disconnect> {
+    let validated = if handshake.proof.is_proven || peers.stance().accepts_unproven() {
+        handshake::validate_response(peers, &handshake.peer_hello).await
+    } else {
+        Err(handshake::reject_unproven(peers, &handshake.peer_hello))
+    };
+    if let Err(rejection) = validated {
         let message = rejection.to_string();
         let reason = CloseFrame {
             code: close_code(&rejection).into(),
             reason: truncate_reason(&message).into(),
         };
         let _ = timeout(PEER_CONNECT, handshake.socket.close(Some(reason))).await;
-        return Err(Disconnect::RejectedByThisNode(message));
+        return Err(match rejection {
+            // Each attempt may bring a new member its key, so the delay must not grow.
+            HandshakeError::Unproven(_) => Disconnect::RejectedByPeer(CLOSE_REJECTED, message),
+            _ => Disconnect::RejectedByThisNode(message),
+        });
     }
     let node = handshake.peer_hello.node;
     if node != link.id {
@@ -309,7 +327,7 @@ async fn admit(
     }
     let level_check = peers.levels.on_handshake(link.id, &handshake.headers);
     level_check.map_err(|err| Disconnect::Incompatible(err.to_string()))?;
-    Ok(handshake.socket)
+    Ok(handshake)
 }
 
 /// Upgrades a connection to a WebSocket, and exchanges handshakes.
@@ -330,9 +348,16 @@ async fn exchange_handshakes(
     peers.flags.add_to(request.headers_mut());
     peers.levels.add_to(request.headers_mut());
     let ours = introduction::add_to(peers, link.id, peer_url, request.headers_mut());
+    let opening = peers.open_exchange(peer_url, Purpose::Link, request.headers_mut());
     let opened = tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await;
     let (mut socket, response) = opened.map_err(|error| lost(&error))?;
     introduction::handle_response(peers, ours, response.headers());
+    let dialed = Some((link.id, peer_url));
+    let proof = peers
+        .continue_exchange(opening, dialed, response.headers())
+        .await;
+    let sent = send_response(&mut socket, &proof).await;
+    sent.map_err(|error| lost(&error))?;
     let hello = handshake::handshake_for(peers, link.id).encode();
     socket
         .send(Ws::binary(hello))
@@ -350,6 +375,12 @@ async fn exchange_handshakes(
                 {
                     Disconnect::WrongAddress(reason)
                 }
+                // A stranger must not make this node stop.
+                Disconnect::RejectedByPeer(_, reason)
+                    if !proof.is_proven && !peers.believes_unproven() =>
+                {
+                    Disconnect::RejectedByPeer(CLOSE_REJECTED, reason)
+                }
                 disconnect => disconnect,
             });
         }
@@ -358,21 +389,81 @@ async fn exchange_handshakes(
         socket,
         peer_hello,
         headers: response.into_parts().0.headers,
+        proof,
     })
+}
+
+/// Sends the response to the acceptor's challenge, if there was one.
+pub(crate) async fn send_response(
+    socket: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+    outcome: &Outcome,
+) -> Result<(), WsError> {
+    let Some(response) = &outcome.response else {
+        return Ok(());
+    };
+    let json = serde_json::to_string(response).unwrap_or_default();
+    socket.send(Ws::text(json)).await
+}
+
+/// Runs beside a connection without a proof, and returns once one is needed.
+///
+/// Meanwhile it shares keys over other connections, so that the peer has them by then. Reconnecting
+/// instead would lose messages.
+async fn supervise_unproven(peers: &Arc<Peers>, link: &Link, proof: &Outcome) {
+    let share = async {
+        let [mut delay, max_delay] = KEY_SHARING_DELAYS;
+        // 0.11.0 sends no challenge.
+        while proof.response.is_some() && link.verified.lock().is_none() {
+            tokio::time::sleep(delay).await;
+            delay = (delay * 3 / 2).min(max_delay);
+            let limit = max_setup_timeout(peers.timing.election_max);
+            let _ = timeout(limit, share_keys(peers, link, limit)).await;
+        }
+        std::future::pending().await
+    };
+    let watch = async {
+        let mut changes = peers.settings.subscribe();
+        while peers.stance() != Stance::Strict {
+            peers.on_still_connected(link.id);
+            let _ = timeout(Duration::from_secs(1), changes.changed()).await;
+        }
+    };
+    tokio::select! {
+        () = share => {}
+        () = watch => {}
+    }
+}
+
+async fn share_keys(peers: &Arc<Peers>, link: &Link, limit: Duration) -> Option<()> {
+    let url = link.url();
+    let (stream, _) = connector::attempt(&peers.client, &url, limit).await.ok()?;
+    let request = format!("ws://{}/v1/peer", url.authority).into_client_request();
+    let mut request = request.ok()?;
+    let opening = peers.open_exchange(&url, Purpose::Keys, request.headers_mut());
+    let upgraded = tokio_tungstenite::client_async(request, stream).await;
+    let (mut socket, response) = upgraded.ok()?;
+    let dialed = Some((link.id, &url));
+    let proof = peers
+        .continue_exchange(opening, dialed, response.headers())
+        .await;
+    send_response(&mut socket, &proof).await.ok()?;
+    *link.verified.lock() = proof.verified;
+    socket.next().await?.ok().map(drop)
 }
 
 /// Whether the response to an upgrade request is from a member of this cluster other than `peer`.
 /// Every response names its node, and only a node of another cluster adds an introduction.
-fn is_other_member(response: &HeaderMap, peer: NodeId) -> bool {
+pub(crate) fn is_other_member(response: &HeaderMap, peer: NodeId) -> bool {
     let node = response.get(HEADER_NODE);
     node.is_some_and(|node| *node != peer.to_string()) && introduction::read(response).is_none()
 }
 
 /// Sends queued messages and pings until the connection fails.
 async fn run_connection(
-    peers: &Peers,
+    peers: &Arc<Peers>,
     link: &Link,
     socket: Socket,
+    proof: &Outcome,
     silence: &mut Duration,
 ) -> Disconnect {
     let (sink, stream) = socket.split();
@@ -383,7 +474,10 @@ async fn run_connection(
         // A busy writer must not use up the task's budget before the pongs are read.
         biased;
         disconnect = read_pongs(peers, link, stream, started_at, silence) => disconnect,
-        Err(disconnect) = write_frames(peers, link, writer, started_at) => disconnect,
+        Err(disconnect) = write_frames(peers, link, writer, proof, started_at) => disconnect,
+        () = Box::pin(supervise_unproven(peers, link, proof)), if !proof.is_proven => {
+            Disconnect::Closed(NEEDS_PROOF.to_string())
+        }
     }
 }
 
@@ -445,13 +539,14 @@ async fn write_frames(
     peers: &Peers,
     link: &Link,
     mut writer: Writer<'_>,
+    proof: &Outcome,
     started_at: Instant,
 ) -> Result<Infallible, Disconnect> {
     let mut ping = tokio::time::interval(ping_interval(peers.timing.election_min));
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            () = link.wake_sender.notified() => send_queued(peers, link, &mut writer).await?,
+            () = link.wake_sender.notified() => send_queued(peers, link, &mut writer, proof).await?,
             _ = ping.tick() => {
                 // A ping carries its send time, in order to measure the round-trip time.
                 let sent_micros = started_at.elapsed().as_micros() as u64;
@@ -468,6 +563,7 @@ async fn send_queued(
     peers: &Peers,
     link: &Link,
     writer: &mut Writer<'_>,
+    proof: &Outcome,
 ) -> Result<(), Disconnect> {
     // Tokio runs this task as soon as one Raft group has queued a message. With ranges (shards),
     // other groups are often about to send too, so yield once to get their messages into the same
@@ -484,6 +580,18 @@ async fn send_queued(
     } else {
         link.next_bulk()
     };
+    if !proof.is_proven {
+        // The entry that enables authentication has the password hashes and the key that signs
+        // tokens. A leader sends it before it has written it.
+        for outgoing in &batch {
+            if let Body::Append { entries, .. } = &outgoing.message.body {
+                peers.settings.on_entries_written(entries);
+            }
+        }
+        if peers.stance() == Stance::Strict {
+            return Err(Disconnect::Closed(NEEDS_PROOF.to_string()));
+        }
+    }
     // Make the connection's loop call this function again for the rest.
     if has_more {
         link.wake_sender.notify_one();

@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use raftwerk_node::admission::candidate_addresses;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +37,9 @@ pub(super) async fn run(peers: Arc<Peers>) {
     let mut backoff = POLL_INTERVAL;
     let mut next_round = Instant::now();
     loop {
+        peers.maintain_keys();
         let before = std::mem::replace(&mut unreachable, unreachable_members(&peers));
+        add_new_members(&peers, &unreachable);
         if !unreachable.is_subset(&before) {
             // A member has just disconnected. It usually reconnects quickly, so wait before
             // querying.
@@ -57,6 +60,23 @@ pub(super) async fn run(peers: Arc<Peers>) {
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Dials new members at the URL with which they were added. They cannot announce an address before
+/// they have a key, and a stranger's status must not decide where that key goes.
+fn add_new_members(peers: &Arc<Peers>, unreachable: &BTreeSet<NodeId>) {
+    if unreachable.is_empty() || peers.stance().accepts_unproven() {
+        return;
+    }
+    let settings = peers.settings.get();
+    for id in unreachable {
+        let url = settings.member_urls.get(id);
+        if let Some(mut url) = url.and_then(|url| PeerUrl::parse(url).ok()) {
+            url.tls |= peers.requires_tls();
+            // At the peer limit, a later round tries again.
+            let _ = peers.add_peer(*id, &url);
+        }
     }
 }
 

@@ -31,6 +31,9 @@ const REJECTION_CODES: [(Rejection, u16); 4] = [
 /// The close code for a shutdown or a removal (RFC 6455, section 7.4.1).
 pub const CLOSE_GOING_AWAY: u16 = 1_001;
 
+/// Why a connection without a proof is closed, such as when authentication is enabled.
+pub const NEEDS_PROOF: &str = "nodes must now prove themselves";
+
 /// The maximum length of a close reason. RFC 6455 allows 123 bytes.
 const MAX_REASON_BYTES: usize = 120;
 
@@ -99,6 +102,12 @@ pub async fn validate_sender(
         link.set_advertised(&url);
     }
     Ok(())
+}
+
+/// Why a peer that needs a proof, and has given none, is rejected. This records nothing about it.
+pub fn reject_unproven(peers: &Peers, peer_hello: &PeerHello) -> HandshakeError {
+    let admission = peers.records.admission();
+    admission.reject_unproven(&peers.hello, peer_hello)
 }
 
 /// Checks a peer's disk ID, the random ID of its data directory, against the recorded one. A

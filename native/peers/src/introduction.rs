@@ -5,7 +5,7 @@
 
 use crate::level::LEVEL_HEADER;
 use crate::limits::{OTHER_SERVICE_PAUSE, PEER_CONNECT, PROBE_HOLD};
-use crate::{Peers, handshake};
+use crate::{Peers, dial, handshake};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::http::{HeaderMap, HeaderValue};
@@ -13,10 +13,12 @@ use raftwerk_channels::node::NodeInput;
 use raftwerk_core::Index;
 use raftwerk_net::client::ClientError;
 use raftwerk_net::client::connect::ConnectTimeouts;
+use raftwerk_node::admission::node_key::Purpose;
 use raftwerk_node::admission::{Dialer, Introduction, Meeting, PROBE_INTERVAL, Side};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -43,6 +45,11 @@ pub(crate) fn unix_millis() -> u64 {
 #[must_use]
 pub fn read(headers: &HeaderMap) -> Option<Introduction> {
     serde_json::from_slice(headers.get(HEADER)?.as_bytes()).ok()
+}
+
+/// The introduction as it was sent, or nothing.
+pub(crate) fn bytes(headers: &HeaderMap) -> &[u8] {
+    headers.get(HEADER).map_or(&[], HeaderValue::as_bytes)
 }
 
 fn write(introduction: &Introduction, headers: &mut HeaderMap) {
@@ -121,7 +128,7 @@ pub(crate) fn handle(peers: &Peers, theirs: &Introduction) {
 }
 
 /// Probes former members' addresses until the task is aborted. A slow address delays no other.
-pub(crate) async fn probe_former_members(peers: &Peers) {
+pub(crate) async fn probe_former_members(peers: &Arc<Peers>) {
     let mut ticks = interval(Duration::from_micros(PROBE_INTERVAL.0));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut busy_urls = BTreeSet::<String>::new();
@@ -157,7 +164,7 @@ enum Responder {
 
 /// Sends one probe, and waits until a node closes it. Returns `None` in the normal case: nothing
 /// listens, or only a proxy or a starting node, so that a node may serve there at any moment.
-async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<Responder> {
+async fn probe(peers: &Arc<Peers>, url: &str, introduction: &Introduction) -> Option<Responder> {
     let mut url = PeerUrl::parse(url).ok()?;
     url.tls |= peers.requires_tls();
     let timeouts = ConnectTimeouts {
@@ -168,6 +175,7 @@ async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<
         .into_client_request()
         .ok()?;
     write(introduction, request.headers_mut());
+    let opened = peers.open_exchange(&url, Purpose::Link, request.headers_mut());
     let deadline = Instant::now() + PEER_CONNECT;
     let dial = peers.client.dial(&url, timeouts);
     let stream = match timeout_at(deadline, dial).await.ok()? {
@@ -186,7 +194,14 @@ async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<
         && response.headers().contains_key(LEVEL_HEADER)
     {
         handle_response(peers, introduction.clone(), response.headers());
-        let _ = timeout(PROBE_HOLD, socket.next()).await;
+        let outcome = peers
+            .continue_exchange(opened, None, response.headers())
+            .await;
+        let hold = async {
+            dial::send_response(&mut socket, &outcome).await.ok()?;
+            socket.next().await
+        };
+        let _ = timeout(PROBE_HOLD, hold).await;
         return Some(Responder::Node);
     }
     // A proxy whose node is down responds with 5xx, or closes the connection without a response.

@@ -39,6 +39,7 @@
 //! | `writer`         | Fragments messages on a slow outgoing connection            |
 //! | `accept`         | Incoming connections                                        |
 //! | `keepalive`      | The ping interval, and the timeout for silent connections   |
+//! | `proofs`         | Proves that a peer without TLS is a node                    |
 //! | `handshake`      | Validates a peer with `raftwerk_node::admission`            |
 //! | `introduction`   | Claims the addresses of current and removed members         |
 //! | `discovery`      | Asks other nodes for the addresses of unreachable members   |
@@ -61,6 +62,7 @@ mod link;
 mod link_history;
 mod links;
 mod older_versions;
+pub mod proofs;
 mod queue;
 pub mod records;
 mod roster;
@@ -81,6 +83,7 @@ use groups::Groups;
 use link::Link;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_node::admission::node_key::NodeKeys;
 use raftwerk_node::admission::{KnownAddresses, Locations, NewerLog, PeerAddress};
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::NodeId;
@@ -129,6 +132,7 @@ pub struct Peers {
     contacts: contacts::Contacts,
     flags: cluster_flags::ClusterFlags,
     acceptor: accept::Acceptor,
+    proofs: proofs::Proofs,
     /// This node's handshake. Its `to` field is set for each peer.
     hello: PeerHello,
     timing: Timing,
@@ -155,6 +159,8 @@ pub struct PeersConfig {
     pub flags: Flags,
     /// Persistent peer metadata.
     pub records: PeerRecords,
+    /// When peers must prove themselves.
+    pub proofs: proofs::ProofOptions,
     /// Receives the messages of peers.
     pub inbox: Arc<Inbox>,
     /// Receives reports about dropped messages.
@@ -189,6 +195,13 @@ impl Peers {
         let groups = Arc::new(Groups::new(config.inbox));
         let links = Links::new(addresses, groups.clone(), config.observer, metrics.clone());
         let links = Arc::new(links);
+        let present = links.ids().filter(|id| !config.proofs.absent.contains(id));
+        let keys = NodeKeys::new(
+            &config.hello,
+            records.keyring.clone(),
+            present.collect(),
+            config.proofs.seed.clone(),
+        );
         let levels = PeerLevels::new(
             me,
             links.clone(),
@@ -226,6 +239,7 @@ impl Peers {
             contacts: contacts::Contacts::default(),
             flags: cluster_flags::ClusterFlags { me, flags },
             acceptor: accept::Acceptor::default(),
+            proofs: proofs::Proofs::new(keys, config.proofs),
             hello: config.hello,
             timing: config.timing,
             metrics,

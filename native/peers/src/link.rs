@@ -4,6 +4,7 @@ use crate::limits::PEER_BULK_FRAMES;
 use crate::queue::Queue;
 use parking_lot::{Mutex, MutexGuard};
 use raftwerk_node::admission::PeerAddress;
+use raftwerk_node::admission::node_key::Verified;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeSet, VecDeque};
@@ -61,6 +62,8 @@ pub(crate) struct Link {
     /// Notified when something is queued.
     pub wake_sender: Notify,
     pub up: AtomicBool,
+    /// Present while the peer is connected without TLS, and has proved itself.
+    pub verified: Mutex<Option<Verified>>,
     pub round_trip: RoundTrip,
     /// Why there is no connection; `None` before the first try.
     pub error: Mutex<Option<String>>,
@@ -87,6 +90,7 @@ impl Link {
             snapshot_transfer_lock: tokio::sync::Mutex::default(),
             wake_sender: Notify::new(),
             up: AtomicBool::new(false),
+            verified: Mutex::default(),
             round_trip: RoundTrip::default(),
             error: Mutex::default(),
             logged_errors: Mutex::default(),

@@ -238,6 +238,7 @@ impl Links {
 
     pub(crate) fn on_disconnected(&self, link: &Link, reason: &str, failed_at: Instant) {
         link.up.store(false, SeqCst);
+        *link.verified.lock() = None;
         self.history
             .lock()
             .record_disconnect(link.id.0, failed_at, reason);

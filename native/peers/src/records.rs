@@ -8,8 +8,9 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
 use raftwerk_disk::data_dir::{DataDir, DataError};
 use raftwerk_disk::identity::{
-    Addresses, DATA_LOSS_FILE, FORMAT, Identity, LOCATIONS_FILE, Levels, RIVALS_FILE,
+    Addresses, DATA_LOSS_FILE, FORMAT, Identity, LOCATIONS_FILE, Levels, NODE_KEY_FILE, RIVALS_FILE,
 };
+use raftwerk_node::admission::node_key::Keyring;
 use raftwerk_node::admission::{
     Admission, Exclusion, FormerMember, Locations, PeerDiskIds, UsedIds,
 };
@@ -42,6 +43,8 @@ pub struct PeerRecords {
     exclusion: watch::Sender<bool>,
     identity: Mutex<Option<Identity>>,
     locations: Mutex<Locations>,
+    /// The node's keys, as of its start.
+    pub(crate) keyring: Option<Keyring>,
 }
 
 impl PeerRecords {
@@ -58,6 +61,7 @@ impl PeerRecords {
         let identity = dir.identity()?;
         Ok(PeerRecords {
             locations: Mutex::new(locations),
+            keyring: dir.read(NODE_KEY_FILE)?,
             dir,
             writing: Mutex::default(),
             writing_disk_ids: Mutex::default(),
@@ -263,6 +267,11 @@ impl PeerRecords {
             Some(recorded) if recorded.index() >= members.index() => Ok(()),
             _ => dir.write("members.json", members),
         })
+    }
+
+    /// Durably records the node's keys. The caller serializes these writes.
+    pub(crate) fn save_keyring(&self, keyring: &Keyring) -> Result<(), DataError> {
+        self.dir.write(NODE_KEY_FILE, keyring)
     }
 
     /// Durably records the disk IDs of all known peers.

@@ -18,6 +18,7 @@ use crate::options::{ListenUrl, NodeOptions, ValidOptions};
 use crate::replicas::{Replicas, remove_snapshots};
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 use late::LateListeners;
+use raftwerk_api::auth::login::secrets::random_secret;
 use raftwerk_api::{Api, NodeChannels};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
@@ -36,6 +37,7 @@ use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases};
 use raftwerk_node::Retention;
 use raftwerk_node::admission::{Origin, REMOVED, join_request};
 use raftwerk_peers::Peers;
+use raftwerk_peers::proofs::ProofOptions;
 use raftwerk_peers::records::PeerRecords;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::PeerHello;
@@ -142,7 +144,18 @@ impl RunningNode {
         };
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);
-        let peers = state.peers(&checked, hello, urls, disk.moved, records);
+        let is_joining = disk.start.has_no_history && !disk.start.is_new;
+        let absent = options.names.absent.iter().filter(|_| is_joining);
+        let proofs = ProofOptions {
+            accepts_plaintext: !options.listen_tls,
+            requires_client_cert: options.tls.require_client_cert,
+            trusts_network: options.api.trusted_network,
+            is_joining,
+            absent: absent.copied().collect(),
+            seed: random_secret(),
+        };
+        let peers = state.peers(&checked, hello, urls, disk.moved, records, proofs);
+        peers.create_key_unless_joining();
         // Two kinds of entry take effect as soon as they are written. An entry may enable
         // authentication. Or it may have a newer format, which `identity.json` must record to keep
         // older versions out of this directory. The previous process may have crashed between
@@ -312,6 +325,7 @@ impl SharedState {
         urls: BTreeMap<NodeId, PeerUrl>,
         moved: BTreeMap<NodeId, PeerUrl>,
         records: PeerRecords,
+        proofs: ProofOptions,
     ) -> Arc<Peers> {
         Arc::new(Peers::new(raftwerk_peers::PeersConfig {
             settings: Arc::clone(&self.settings),
@@ -321,6 +335,7 @@ impl SharedState {
             moved,
             flags: checked.flags.clone(),
             records,
+            proofs,
             client: self.client.clone(),
             inbox: Arc::clone(&self.inbox),
             observer: Arc::clone(&self.observer),

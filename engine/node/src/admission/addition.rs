@@ -61,14 +61,16 @@ impl Applicant {
             .filter(|_| is_own_follower)
     }
 
-    /// Handles a member's demand for credentials, given its status. Without TLS a node cannot prove
-    /// its identity, so it waits for an operator. Returns what to do, or `None` once it was added.
+    /// Handles a member's demand for credentials, given its status. Without TLS a new node cannot
+    /// prove its identity, so it waits for an operator. Returns what to do, or `None` once it was added.
     #[must_use]
     pub fn on_unauthenticated(&self, url: &str, status: &Status) -> Option<String> {
         let id = self.id;
         let is_added = status.members.iter().any(|member| member.id == id);
         (!is_added).then(|| {
-            format!("authentication is enabled, so root must run `raftwerk member add {id} {url}`")
+            format!(
+                "the cluster needs credentials, so root must run `raftwerk member add {id} {url}`"
+            )
         })
     }
 

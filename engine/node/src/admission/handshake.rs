@@ -45,6 +45,8 @@ pub enum HandshakeError {
     TooManyPeers,
     /// The peer runs a release that this one cannot work with.
     TooOld(NodeId),
+    /// The peer has not shown a [node key](super::node_key).
+    Unproven(NodeId),
     /// The peer is acceptable, but the driver failed to register it.
     Failed(String),
 }
@@ -188,6 +190,11 @@ impl fmt::Display for HandshakeError {
                 f,
                 "node {node} is too old: stop all nodes, upgrade each one, and start them again. \
                  Its data is intact"
+            ),
+            HandshakeError::Unproven(node) => write!(
+                f,
+                "node {node} has not proved that it is a member. If it is new, it needs `raftwerk \
+                 member add`; otherwise see its log"
             ),
             HandshakeError::Failed(reason) => f.write_str(reason),
         }

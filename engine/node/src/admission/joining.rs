@@ -252,6 +252,7 @@ impl Discovery {
                     urls: others.into_iter().filter_map(url).collect(),
                     initial_members: (1..=plan.member_tokens.len() as u64).map(NodeId).collect(),
                     cluster: plan.cluster,
+                    absent: Vec::new(),
                 })
             }
         }

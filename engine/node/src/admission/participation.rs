@@ -26,7 +26,10 @@
 //! decides whether it stops.
 
 use super::rivals::Rivals;
-use super::{Exclusion, HandshakeError, Meeting, NewerLog, Origin, StartState, Tenure, Verdicts};
+use super::{
+    Exclusion, HandshakeError, Meeting, NewerLog, Origin, StartState, Tenure, Verdicts,
+    check_handshake,
+};
 use raftwerk_core::{LogId, Span, Term, Time};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::frame::PeerHello;
@@ -186,6 +189,17 @@ impl Admission {
         }
         updated.insert(node, disk);
         Ok(Some(updated))
+    }
+
+    /// Why a peer without a proof is rejected. A wiped node has lost its keys too, and must still
+    /// learn of its loss.
+    #[must_use]
+    pub fn reject_unproven(&self, ours: &PeerHello, theirs: &PeerHello) -> HandshakeError {
+        let checked = check_handshake(ours, theirs);
+        let checked = checked.and_then(|_| self.check_peer(ours, theirs, |_| false));
+        checked
+            .err()
+            .unwrap_or(HandshakeError::Unproven(theirs.node))
     }
 
     /// Whether a peer may return with a new disk ID. That is allowed only while this node still

@@ -27,9 +27,9 @@ pub enum Access {
     User,
     /// Users with the `root` role.
     Root,
-    /// Any user, and any connection that may use the routes between nodes.
+    /// Any user, and any request that the peer port admits: see [`Ports`].
     NodeOrUser,
-    /// `root`, and any connection that may use the routes between nodes.
+    /// `root`, and any request that the peer port admits.
     NodeOrRoot,
     /// `root`, and a node's certificate, with which it joins. On other routes a node acts for its
     /// clients, and they must not become root.
@@ -72,6 +72,9 @@ pub enum Ports {
     Probe,
     /// Only the peer port, and only to other nodes.
     Nodes,
+    /// The same, but a plaintext request needs no proof. It gets nothing secret, or its connection
+    /// goes on to carry one.
+    Entry,
 }
 
 /// Which limit on concurrent requests applies?

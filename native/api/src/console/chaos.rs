@@ -143,9 +143,14 @@ async fn inject_everywhere(
         inject_locally(main, console, fault)?;
     }
     let mut requests = JoinSet::new();
+    let mut failures = Vec::new();
     for (id, url) in main.node.known_nodes() {
         if id != main.node.id && concerns(id) {
-            let headers = proxy_headers(&call.headers);
+            let mut headers = proxy_headers(&call.headers);
+            if let Err(err) = main.node.peers.prove_request(id, &mut headers) {
+                failures.push((id, err.to_string()));
+                continue;
+            }
             let body = call.body.clone();
             requests.spawn(forward_fault(
                 main.node.peers.client.clone(),
@@ -156,8 +161,7 @@ async fn inject_everywhere(
             ));
         }
     }
-    let mut failures: Vec<(NodeId, String)> =
-        requests.join_all().await.into_iter().flatten().collect();
+    failures.extend(requests.join_all().await.into_iter().flatten());
     if failures.is_empty() {
         return Ok(());
     }

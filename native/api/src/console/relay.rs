@@ -84,7 +84,7 @@ async fn dial(
     group: &GroupHandle,
     node: NodeId,
     position: Position,
-    credentials: HeaderMap,
+    mut credentials: HeaderMap,
 ) -> Result<Upstream, ApiError> {
     let Some(url) = group.node.peers.links.url(node) else {
         let known: Vec<String> = group
@@ -99,6 +99,8 @@ async fn dial(
         );
         return Err(ApiError::new(ErrorKind::NoSuchNode, message));
     };
+    let proven = group.node.peers.prove_request(node, &mut credentials);
+    proven.map_err(|err| ApiError::new(ErrorKind::RelayFailed, err.to_string()))?;
     let mut query = Vec::from_iter(position.query());
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
         // For a range, the `node` parameter takes a replica ID.

@@ -4,26 +4,32 @@ use super::errors::{RequestKind, stale_settings};
 use super::{ForwardedRequest, ForwardedResponse, STALE_SETTINGS_ON_WIRE, encode, messages, write};
 use crate::limits::{FORWARD_TIMEOUT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST_TIMEOUT};
 use futures_util::StreamExt;
+use hyper::http::HeaderMap;
+use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use raftwerk_channels::call::{Envelope, ForwardResult, TrafficClass};
 use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_net::budget::OUTBOUND;
-use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::client::Limits;
 use raftwerk_net::listener::FORWARDING_PROTOCOL;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::admission::node_key::{Purpose, Stance};
 use raftwerk_node::forward::{AttemptOutcome, Pending};
 use raftwerk_node::node::AttemptId;
+use raftwerk_peers::Peers;
+use raftwerk_peers::proofs::Unproven;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::routes::Route;
+use std::error::Error;
 use std::iter::from_fn;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
@@ -117,26 +123,19 @@ impl PendingForward {
 
 /// Connects, and serves the queue until either side closes.
 pub(super) async fn run(
-    client: Client,
+    peers: Arc<Peers>,
+    node: NodeId,
     url: Option<PeerUrl>,
-    connect_timeout: Duration,
     traffic_class: TrafficClass,
     mut queue: mpsc::UnboundedReceiver<Queued>,
 ) {
-    let limits = Limits {
-        connect: connect_timeout,
-        total: FORWARD_TIMEOUT.max(connect_timeout),
-        ..Limits::default()
-    };
     let reason = match url {
         None => "its address is unknown".to_string(),
-        Some(url) => match client
-            .upgrade(&url, Route::Forwarding.path(), FORWARDING_PROTOCOL, limits)
-            .await
-        {
+        Some(url) => match open(&peers, node, &url).await {
             Err(err) => err.to_string(),
-            Ok(socket) => {
-                exchange(TokioIo::new(socket), &mut queue, traffic_class, LINGER).await;
+            Ok((socket, is_proven)) => {
+                let may_send = || is_proven || peers.stance() != Stance::Strict;
+                exchange(socket, &mut queue, traffic_class, LINGER, may_send).await;
                 CLOSED.to_string()
             }
         },
@@ -147,6 +146,40 @@ pub(super) async fn run(
     }
 }
 
+/// Opens a connection. Also returns whether the peer has proved itself.
+async fn open(
+    peers: &Arc<Peers>,
+    node: NodeId,
+    url: &PeerUrl,
+) -> Result<(TokioIo<Upgraded>, bool), Box<dyn Error + Send + Sync>> {
+    let connect = peers.links.connect_timeout(node);
+    let limits = Limits {
+        connect,
+        total: FORWARD_TIMEOUT.max(connect),
+        ..Limits::default()
+    };
+    let mut request = HeaderMap::new();
+    let opening = peers.open_exchange(url, Purpose::Forwarding, &mut request);
+    let path = Route::Forwarding.path();
+    let upgrade = peers
+        .client
+        .upgrade(url, path, FORWARDING_PROTOCOL, request, limits);
+    let (socket, response) = upgrade.await?;
+    let outcome = peers
+        .continue_exchange(opening, Some((node, url)), &response)
+        .await;
+    if !outcome.is_proven && !peers.stance().accepts_unproven() {
+        return Err(Unproven(node).into());
+    }
+    let mut socket = TokioIo::new(socket);
+    if let Some(response) = outcome.response {
+        socket
+            .write_u128(response.proof.unwrap_or_default().0)
+            .await?;
+    }
+    Ok((socket, outcome.is_proven))
+}
+
 /// Sends queued requests and receives responses concurrently. When the connection ends, fails every
 /// request that has no response. See [`LINGER`] for `linger`.
 async fn exchange(
@@ -154,6 +187,7 @@ async fn exchange(
     queue: &mut mpsc::UnboundedReceiver<Queued>,
     traffic_class: TrafficClass,
     linger: Duration,
+    may_send: impl Fn() -> bool,
 ) {
     let (reader, mut writer) = tokio::io::split(socket);
     let waiters = Mutex::new(Pending::<PendingForward>::default());
@@ -178,6 +212,9 @@ async fn exchange(
             // first, and more requests can join the batch.
             yield_now().await;
             batch.extend(from_fn(|| queue.try_recv().ok()).take(FORWARDED_BATCH - batch.len()));
+            if !may_send() {
+                break;
+            }
             let bytes = encode(batch.drain(..).filter_map(|(request, waiter)| {
                 if waiter.is_cancelled() {
                     waiter.not_sent("the request was cancelled");
@@ -276,7 +313,13 @@ mod tests {
             recipient: Recipient::Task(oneshot::channel().0),
         };
         queue.send((ForwardedRequest::default(), waiter)).unwrap();
-        let mut connection = pin!(exchange(local, &mut queued, TrafficClass::Small, linger));
+        let mut connection = pin!(exchange(
+            local,
+            &mut queued,
+            TrafficClass::Small,
+            linger,
+            || true
+        ));
         // The connection stays open far beyond its idle timeout, until the request is cancelled.
         assert!(timeout(100 * linger, &mut connection).await.is_err());
         drop(envelope);
@@ -312,9 +355,9 @@ mod tests {
                 queue.send((ForwardedRequest::default(), waiter)).unwrap();
                 result
             });
-            tokio::spawn(
-                async move { exchange(local, &mut queued, TrafficClass::Small, LINGER).await },
-            );
+            tokio::spawn(async move {
+                exchange(local, &mut queued, TrafficClass::Small, LINGER, || true).await
+            });
             // Wait until the peer has received both requests. Each holds only its ID, so it is
             // tiny.
             let max_message_bytes = 9;

@@ -83,7 +83,7 @@ fn outcome(status: u16) -> Outcome {
 /// audited routes, so the headers hide no other request.
 fn is_logged_by_sender(route: Route, headers: &HeaderMap) -> bool {
     match route {
-        Route::Backup => headers.contains_key(HEADER_FORWARDED),
+        Route::Backup => headers.contains_key(HEADER_FORWARDED) || is_relayed(headers),
         Route::Recording => is_relayed(headers),
         _ => route.policy().node == NodeParameter::Proxy && is_relayed(headers),
     }

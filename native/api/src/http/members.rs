@@ -58,6 +58,11 @@ pub async fn change(
     if is_for_nodes && !matches!(requested.change, MemberChange::Add { .. }) {
         return Err(NodesOnly::rejection());
     }
+    if is_for_nodes && !groups.node.peers.stance().accepts_unproven() {
+        let message = "clients need a certificate, and this port has no TLS. Nothing was done; add \
+                       the node with `raftwerk member add` at an https:// address";
+        return Err(ApiError::new(ErrorKind::Unauthenticated, message));
+    }
     submit(&groups, audit, &call, &requested).await
 }
 

@@ -1,7 +1,7 @@
 //! `?node=N`: lets a client, such as the web UI, choose which node serves its request.
 //!
-//! A single-key request is proxied to that node like a client request. Others are rejected, because
-//! their responses may be unbounded. `observe` relays its own stream.
+//! A single-key request or a backup is proxied to that node like a client request. Others are
+//! rejected, because they would be buffered and may be unbounded. `observe` relays its own stream.
 
 use super::query::QueryParams;
 use super::response::HttpResult;
@@ -18,15 +18,15 @@ use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::routes::{NodeParameter, Route};
 
-/// The URL of the node that `?node=` selects, unless it is this node.
+/// The ID and URL of the node that `?node=` selects, unless it is this node.
 ///
 /// # Errors
 /// The node does not exist, or this kind of request cannot be proxied.
-pub fn target_url(
+pub fn target(
     node: &LocalNode,
     route: Route,
     request: &Request<Body>,
-) -> Result<Option<String>, ApiError> {
+) -> Result<Option<(NodeId, String)>, ApiError> {
     let query = request.uri().query();
     let Some(query) = query.filter(|query| query.contains("node")) else {
         return Ok(None);
@@ -53,12 +53,21 @@ pub fn target_url(
         );
         return Err(ApiError::new(ErrorKind::WrongNode, message));
     }
-    Ok(Some(url))
+    Ok(Some((NodeId(chosen), url)))
 }
 
 /// Proxies a request to the node at `url`, without retries.
-pub async fn proxy(node: &LocalNode, url: String, mut request: Request<Body>) -> HttpResult {
+pub async fn proxy(
+    node: &LocalNode,
+    (id, url): (NodeId, String),
+    mut request: Request<Body>,
+) -> HttpResult {
     mark_relayed(request.headers_mut());
+    let proven = node.peers.prove_request(id, request.headers_mut());
+    proven.map_err(|err| {
+        let message = format!("{err}. Nothing was done; try again shortly or use another node");
+        ApiError::new(ErrorKind::Unreachable, message)
+    })?;
     let request = ProxyRequest::read(request, MAX_VALUE_BYTES).await?;
     let sent = request.send(&node.peers.client, &url, REQUEST_TIMEOUT + CONNECT_TIMEOUT);
     sent.await.map_err(|error| request.error(error))

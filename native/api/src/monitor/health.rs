@@ -101,6 +101,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     problems.extend(map.preemptible_problem(&status.members));
     problems.extend(lifecycle_problem(&main.node));
     problems.extend(main.node.peers.problem.borrow().clone());
+    problems.extend(main.node.peers.proof_problem());
     report_other_clusters(&main.node, &mut problems);
     files::report(&main.node, &mut status, &mut problems);
     problems.sort();

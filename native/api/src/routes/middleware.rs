@@ -258,9 +258,9 @@ async fn admit(
         request = Box::pin(checks::authenticate(&state.users, route, request)).await?;
     }
     let mut request = validation::check(route, request).await?;
-    let target_url = node_selection::target_url(&state.node, route, &request)?;
+    let target = node_selection::target(&state.node, route, &request)?;
     let entry = audit::open(&state.node.audit, route, &mut request);
-    let result = match target_url {
+    let result = match target {
         // Responses outside `/v1/` are not charged to the memory budget here. The web UI's files
         // are static, and the etcd gateway charges each message itself.
         None if !route.is_native() => Ok(handler(route, request).await),
@@ -270,7 +270,7 @@ async fn admit(
             response::charge(response, reservation, is_safe).await
         }
         // `?node=` selects another node.
-        Some(url) => Box::pin(node_selection::proxy(&state.node, url, request)).await,
+        Some(target) => Box::pin(node_selection::proxy(&state.node, target, request)).await,
     };
     if let Some(entry) = entry {
         audit::close(&entry, &result);

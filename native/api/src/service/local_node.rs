@@ -86,8 +86,6 @@ pub struct LocalNode {
     pub data: PathBuf,
     /// `--client-ca` is given.
     pub accepts_client_certs: bool,
-    /// See [`NodeInfo::lets_clients_pose_as_nodes`].
-    pub lets_clients_pose_as_nodes: bool,
     pub audit: Arc<AuditLog>,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     has_expect_flag: bool,
@@ -134,7 +132,6 @@ impl LocalNode {
             disk_demand: watch::Sender::default(),
             data: info.data.clone(),
             accepts_client_certs: info.accepts_client_certs,
-            lets_clients_pose_as_nodes: info.lets_clients_pose_as_nodes,
             audit: Arc::new(AuditLog::new(&options.audit_prefixes)),
             has_expect_flag: info.autoscales,
             confirmed_for: info.confirmed_for,

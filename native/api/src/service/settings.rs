@@ -53,11 +53,7 @@ impl Operation for ChangeAccess {
             let access = &mut settings.access;
             access.permissions(cx.origin.caller)?.root()?;
             let may_need_cert = cx.group.node.accepts_client_certs || root_needs_cert(access);
-            let was_enabled = access.enabled;
             access.change(self.0.clone())?;
-            if access.enabled && !was_enabled && cx.group.node.lets_clients_pose_as_nodes {
-                return Err(Rejection::Unprotected);
-            }
             if root_needs_cert(access) && !may_need_cert {
                 return Err(Rejection::Lockout);
             }
@@ -66,14 +62,6 @@ impl Operation for ChangeAccess {
         let result = match ChangeSettings(&change).execute(cx).await? {
             Ok(()) => Ok(()),
             Err(Rejection::Invalid(err)) => Err(err),
-            Err(Rejection::Unprotected) => {
-                let message = "authentication was not enabled, because it would protect nothing: this \
-                    node's --listen address has no TLS, so any client can pose as a node. Enable TLS \
-                    (--listen https://), or give clients their own port with --etcd-listen and firewall \
-                    --listen. If you trust everybody who can reach it, restart the node with \
-                    --trusted-network";
-                return Err(ApiError::new(ErrorKind::NotPossible, message));
-            }
             Err(Rejection::Lockout) => {
                 let message = "this would lock out the administrator: no user with the root role would \
                     have a password, and this node has no --client-ca. Nothing was changed; first run \
@@ -92,7 +80,6 @@ impl Operation for ChangeAccess {
 enum Rejection {
     Invalid(AccessError),
     Lockout,
-    Unprotected,
 }
 
 impl From<AccessError> for Rejection {

@@ -20,7 +20,6 @@ use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use raftwerk_api::limits::LEADERLESS_TIMEOUT;
 use raftwerk_net::client::stream::{ResponseStream, open_stream};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
-use raftwerk_net::listener::mark_relayed;
 use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_server::options::urls::complete;
 use raftwerk_wire::client::{HEADER_CLUSTER, JSON_WITH_BASE64, Problem};
@@ -154,14 +153,6 @@ impl Endpoints {
             },
             ..self.clone()
         }
-    }
-
-    /// Only a member's peer URL. If that port is closed to clients, it still serves the requests that
-    /// nodes relay, so these carry the same mark.
-    pub fn at_peer_url(&self, url: &str) -> Endpoints {
-        let mut endpoints = self.only(url, self.timeout());
-        mark_relayed(&mut endpoints.request_headers);
-        endpoints
     }
 
     /// The same endpoints, for a request that the node may delay on purpose.

@@ -1,6 +1,7 @@
 //! `access`: manages users and roles.
 
 pub mod init;
+mod trusted;
 
 use crate::base::encoding::escape_bytes;
 use crate::base::hints;
@@ -91,7 +92,10 @@ pub async fn access(
         AccessChange::Enable { .. } => &endpoints.with_extra_time(ENABLE_WAIT),
         _ => endpoints,
     };
-    let note = note(change);
+    let note = match change {
+        AccessChange::Enable { .. } => trusted::describe(endpoints).await,
+        _ => note(change),
+    };
     let lacks_password = matches!(change, AccessChange::AddUser { password: None, .. });
     let mut change = json!(change);
     // The password `-` is read from standard input.

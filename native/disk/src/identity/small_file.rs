@@ -1,5 +1,6 @@
 //! Small JSON files that are replaced atomically.
 
+use super::NODE_KEY_FILE;
 use crate::replace::replace_file;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,12 +16,18 @@ pub const MAX_FILE_BYTES: u64 = 64 << 10;
 /// # Errors
 /// The file cannot be written, or would be too long to be read again.
 pub fn write_json<T: Serialize>(dir: &Path, name: &str, value: &T) -> io::Result<()> {
-    let mut text = serde_json::to_vec_pretty(value)?;
+    let is_secret = name == NODE_KEY_FILE;
+    // Indented, each byte of a key would take a line.
+    let mut text = match is_secret {
+        true => serde_json::to_vec(value)?,
+        false => serde_json::to_vec_pretty(value)?,
+    };
     text.push(b'\n');
     if text.len() as u64 > MAX_FILE_BYTES {
         return Err(io::Error::other("the file would exceed its size limit"));
     }
-    replace_file(&dir.join(name), "new", 0o666, &text)
+    let mode = if is_secret { 0o600 } else { 0o666 };
+    replace_file(&dir.join(name), "new", mode, &text)
 }
 
 /// Reads a file; `None` if it does not exist.

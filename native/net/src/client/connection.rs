@@ -6,7 +6,7 @@ use crate::budget::OUTBOUND;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::client::conn::http1;
-use hyper::http::{Request, StatusCode, header};
+use hyper::http::{HeaderMap, Request, StatusCode, header};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -39,25 +39,30 @@ impl Client {
         })
     }
 
-    /// Opens a connection and upgrades it to `protocol`. On error, nothing was sent in that
-    /// protocol.
+    /// Opens a connection, upgrades it to `protocol`, and returns it with the response's headers. On
+    /// error, nothing was sent in that protocol.
     pub async fn upgrade(
         &self,
         node: &PeerUrl,
         path: &str,
         protocol: &str,
+        headers: HeaderMap,
         limits: Limits,
-    ) -> Result<Upgraded, ClientError> {
+    ) -> Result<(Upgraded, HeaderMap), ClientError> {
         let mut connection = self.connect(node, limits).await?;
         let request_upgrade = async {
-            let request = Request::get(path)
+            let mut request = Request::get(path)
                 .header(header::HOST, &node.authority)
                 .header(header::CONNECTION, "upgrade")
                 .header(header::UPGRADE, protocol)
                 .body(Full::default())?;
+            request.headers_mut().extend(headers);
             let response = connection.send(request).await?;
+            let headers = response.headers().clone();
             match response.status() {
-                StatusCode::SWITCHING_PROTOCOLS => Ok(hyper::upgrade::on(response).await?),
+                StatusCode::SWITCHING_PROTOCOLS => {
+                    Ok((hyper::upgrade::on(response).await?, headers))
+                }
                 status => Err(format!("it returned {status}").into()),
             }
         };

@@ -4,7 +4,7 @@ use super::Protocols;
 use super::event_source::EventSource;
 use super::linger;
 use super::parse_errors::{ExplainErrors, ResponsePhase};
-use super::peer_port::NodesOnly;
+use super::peer_port::{NodesOnly, is_relayed, not_a_node};
 use super::permits::{ConnectionPermit, ConnectionState, Permits};
 use super::policy::{ListenerPolicy, Stream};
 use crate::grpc::{self, Code};
@@ -30,11 +30,10 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::{Service, service_fn};
-use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
-use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_PROOF};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::routes::{Policy, Ports, Queue, Reply, Route};
 use raftwerk_wire::watch::EVENT_STREAM;
@@ -57,11 +56,6 @@ pub const FORWARDING_PROTOCOL: &str = "raftwerk-propose";
 #[must_use]
 pub fn is_reserved_for(policy: &Policy, headers: &HeaderMap) -> bool {
     policy.queue == Queue::Reserved || headers.contains_key(HEADER_FORWARDED)
-}
-
-/// Whether only another node may send this request.
-fn is_for_nodes<T>(policy: &Policy, request: &Request<T>) -> bool {
-    policy.ports == Ports::Nodes || request.headers().contains_key(HEADER_FORWARDED)
 }
 
 /// Whether another node asks to upgrade this connection, to forward requests over it.
@@ -98,6 +92,13 @@ impl http2::Service for Http2<'_> {
                        of the cluster";
             return stream::iter([Err(Code::Unavailable.with_static(message))]).boxed();
         };
+        // On a port for clients, the mark only keeps the call from being forwarded.
+        if head.forwarded
+            && self.context.remote.may_use_node_routes
+            && !self.context.is_node(head.proof.as_deref())
+        {
+            return stream::iter([Err(not_a_node().into())]).boxed();
+        }
         let (ports, endless) = protocols.call_policy(&head.path);
         if self.context.nodes_only && ports == Ports::Client && !head.forwarded {
             return stream::iter([Err(NodesOnly::rejection().into())]).boxed();
@@ -164,9 +165,10 @@ struct Context {
     /// See [`NodesOnly`].
     nodes_only: bool,
     routes: Router,
+    protocols: Option<Arc<dyn Protocols>>,
     phases: ShutdownPhases,
     /// Set once another node has upgraded this connection to forward requests over it.
-    forwarding_upgrade: Mutex<Option<OnUpgrade>>,
+    forwarding: Mutex<Option<BoxFuture<'static, ()>>>,
 }
 
 /// Serves a connection until it closes, is evicted to free its permit, or the node stops.
@@ -198,7 +200,8 @@ pub async fn connection(
         state: Arc::clone(&state),
         routes,
         phases: phases.clone(),
-        forwarding_upgrade: Mutex::default(),
+        protocols: protocols.clone(),
+        forwarding: Mutex::default(),
     };
     // `ExplainErrors` adds a body to the errors that hyper sends by itself. It recognizes them by
     // this phase: they are written while no route is responding.
@@ -245,10 +248,10 @@ pub async fn connection(
         }
     }
     // HTTP/1 has ended. Continue if it was upgraded, or if the client sent the HTTP/2 preface.
-    let upgrade = context.forwarding_upgrade.lock().take();
-    match (upgrade, protocols, http.into_parts()) {
-        (Some(upgrade), Some(protocols), _) => protocols.serve_forwarded(upgrade).await,
-        (None, protocols, Some(parts)) if is_http2 => {
+    let forwarding = context.forwarding.lock().take();
+    match (forwarding, http.into_parts()) {
+        (Some(forwarding), _) => forwarding.await,
+        (None, Some(parts)) if is_http2 => {
             // Unwrap `TokioIo` and `ExplainErrors`. `read_buf` holds what hyper has already read.
             let socket = parts.io.into_inner().into_inner();
             Box::pin(context.serve_http2(socket, parts.read_buf.into(), protocols)).await;
@@ -340,10 +343,48 @@ impl Context {
         Ok(response)
     }
 
+    /// Whether a request with this proof may act as a node's.
+    fn is_node(&self, proof: Option<&[u8]>) -> bool {
+        let is_admitted = |protocols: &Arc<dyn Protocols>| protocols.admits_as_node(proof);
+        self.remote.is_node
+            || (self.remote.may_use_node_routes && self.protocols.as_ref().is_some_and(is_admitted))
+    }
+
+    /// Returns whether the sender may use the route and the marks. A relayed request without a proof
+    /// is a client's, so it only loses its mark.
+    fn check_sender(&self, policy: &Policy, headers: &mut HeaderMap) -> bool {
+        let proof = headers.remove(HEADER_PROOF);
+        let is_node = || self.is_node(proof.as_ref().map(HeaderValue::as_bytes));
+        if is_relayed(headers) && !is_node() {
+            headers.remove(header::VIA);
+        }
+        if policy.ports == Ports::Nodes || headers.contains_key(HEADER_FORWARDED) {
+            return is_node();
+        }
+        policy.ports != Ports::Entry || self.remote.may_use_node_routes
+    }
+
+    fn open_forwarding(
+        &self,
+        protocols: Arc<dyn Protocols>,
+        mut request: Request<Body>,
+    ) -> Result<Response<Body>, ApiError> {
+        let upgrade = hyper::upgrade::on(&mut request);
+        let (headers, serve) =
+            protocols.open_forwarding(&self.remote, request.headers(), upgrade)?;
+        *self.forwarding.lock() = Some(serve);
+        let upgrade = [
+            (header::CONNECTION, "upgrade"),
+            (header::UPGRADE, FORWARDING_PROTOCOL),
+        ];
+        Ok((StatusCode::SWITCHING_PROTOCOLS, upgrade, headers).into_response())
+    }
+
     /// Admits a request of either HTTP version, and passes it to the routes.
     async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         request.extensions_mut().insert(Arc::clone(&self.remote));
         let policy = route::of(request.extensions()).policy();
+        let may_send = self.check_sender(policy, request.headers_mut());
         let event_source = EventSource::of(policy, &request);
         if self.nodes_only {
             request.extensions_mut().insert(NodesOnly);
@@ -359,17 +400,12 @@ impl Context {
             reject_at_probe_port().into_response()
         } else if self.nodes_only && !NodesOnly::admits(policy, request.headers()) {
             NodesOnly::rejection().into_response()
-        } else if !self.remote.may_use_node_routes && is_for_nodes(policy, &request) {
-            let message = "only nodes may send this request, on the --listen port and with a peer \
-                       certificate if TLS is enabled. Nothing was done";
-            ApiError::new(ErrorKind::NodesOnly, message).into_response()
-        } else if opens_forwarding(policy, &request) {
-            *self.forwarding_upgrade.lock() = Some(hyper::upgrade::on(request));
-            let upgrade = [
-                (header::CONNECTION, "upgrade"),
-                (header::UPGRADE, FORWARDING_PROTOCOL),
-            ];
-            (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()
+        } else if !may_send {
+            not_a_node().into_response()
+        } else if opens_forwarding(policy, &request)
+            && let Some(protocols) = self.protocols.clone()
+        {
+            self.open_forwarding(protocols, request).into_response()
         } else {
             let routes = TowerToHyperService::new(self.routes.clone());
             let Ok(response) = routes.call(request).await;

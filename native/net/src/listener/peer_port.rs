@@ -1,8 +1,10 @@
-//! What a plaintext peer port serves while clients need a certificate.
+//! What a plaintext peer port serves.
 //!
-//! No client can present one there, so the port has no client API. Nodes use a part of that API
-//! among themselves, and mark those requests. The marks keep ordinary clients out, but prove
-//! nothing: only peer TLS prevents impersonation.
+//! Nodes use a part of the client API among themselves, and mark those requests. A mark counts only
+//! with a proof, which each request carries because a proxy may pool connections. The listener rejects
+//! or removes any other mark, so a handler can rely on those that it sees.
+//!
+//! While clients need a certificate, the port has no client API, because nobody can present one there.
 
 use crate::problem::ApiError;
 use axum::http::{HeaderMap, HeaderValue, header};
@@ -10,10 +12,18 @@ use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::routes::{Policy, Ports};
 
-/// The `Via` header of a relayed request. 0.10.0 rejects an unknown `Raftwerk-` header.
+/// The `Via` header of a relayed request.
 const RELAYED: &str = "1.1 raftwerk";
 
-/// The extension of a request that has arrived at such a port.
+/// The error for a request that only a node may send.
+#[must_use]
+pub fn not_a_node() -> ApiError {
+    let message = "only nodes may send this request, on the --listen port and with a peer \
+                   certificate or the node key. Nothing was done";
+    ApiError::new(ErrorKind::NodesOnly, message)
+}
+
+/// The extension of a request that has arrived at a port without a client API.
 #[derive(Clone, Copy)]
 pub struct NodesOnly;
 

@@ -58,6 +58,7 @@ pub fn harness() -> Harness {
         urls: BTreeMap::from([(NodeId(2), url)]),
         moved: BTreeMap::new(),
         flags: Default::default(),
+        proofs: Default::default(),
         records: PeerRecords::new(dir).unwrap(),
         inbox: Arc::clone(&inbox),
         observer: Arc::new(Observer::new(1, 7, Arc::clone(&metrics))),

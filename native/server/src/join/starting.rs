@@ -106,6 +106,7 @@ fn apply(options: &mut NodeOptions, assignment: Assignment) {
     if options.names.cluster_assigns_id && !assignment.must_join() {
         options.join.clear();
     }
+    options.names.absent = assignment.absent;
     // Any URLs in `addresses.json` are newer than those in the assignment, so they take precedence.
     let has_stored_urls = options.data.join("addresses.json").exists();
     options.cluster_info = Some(ClusterInfo {

@@ -25,7 +25,6 @@ impl NodeOptions {
             page: self.page,
             confirmed_for: checked.map_confirmation_ttl(),
             accepts_client_certs: self.tls.client_ca.is_some(),
-            lets_clients_pose_as_nodes: self.lets_clients_pose_as_nodes(),
             autoscales: self.placement.expect.is_some(),
         }
     }

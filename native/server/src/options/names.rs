@@ -2,6 +2,7 @@
 
 use super::{Listen, ListenRole};
 use raftwerk_node::admission::StartFlags;
+use raftwerk_wire::ids::NodeId;
 use std::net::SocketAddr;
 
 /// How a node finds its cluster, and where it serves DNS.
@@ -21,6 +22,8 @@ pub struct NameOptions {
     pub stored_seeds: Vec<String>,
     /// This node created its cluster with `--bootstrap`, in this run or an earlier one.
     pub created_cluster: bool,
+    /// The members that were disconnected when this node joined.
+    pub absent: Vec<NodeId>,
     /// `--dns`.
     pub dns: Option<SocketAddr>,
     /// The listeners whose addresses this host lacked at the start. No other option includes them.

@@ -1,6 +1,6 @@
 //! Validates the TLS options, loads certificates, and warns about insecure configurations.
 
-use super::{ListenRole, ListenUrl, NodeOptions, ValidOptions};
+use super::{ListenUrl, NodeOptions, ValidOptions};
 use crate::{logging, wait};
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::tls::{Sources, Tls, TlsOptions};
@@ -159,7 +159,7 @@ impl NodeOptions {
             let warning = |url: ListenUrl| {
                 if url.address == self.listen {
                     format!(
-                        "anyone who can reach {url} can impersonate a node, despite \
+                        "anyone who can read the traffic to {url} can impersonate a node, despite \
                          --require-client-cert. Only TLS between nodes prevents that"
                     )
                 } else {
@@ -180,23 +180,6 @@ impl NodeOptions {
         }
     }
 
-    /// Whether every client can bypass authentication by posing as a node: clients and peers share
-    /// a plaintext address on a network that is not declared trusted.
-    pub(super) fn lets_clients_pose_as_nodes(&self) -> bool {
-        let has_client_port = self
-            .etcd_listen
-            .iter()
-            .any(|url| url.address != self.listen);
-        // A name that resolves to loopback now may get a network address later.
-        let has_name = self
-            .names
-            .named
-            .iter()
-            .any(|(role, _)| *role == ListenRole::Node);
-        let is_local = self.listen.ip().is_loopback() && !has_name;
-        !(self.listen_tls || is_local || has_client_port || self.api.trusted_network)
-    }
-
     /// A warning if other machines can reach this node and it lacks TLS or authentication.
     #[must_use]
     pub fn exposure_warning(&self, has_auth: bool) -> Option<String> {
@@ -211,12 +194,6 @@ impl NodeOptions {
         let full_access = "read and change everything";
         let (missing, danger) = match (url.tls, has_auth) {
             (false, false) => ("TLS and authentication", full_access),
-            // A migration is unfinished while a node warns.
-            (false, true) if self.api.trusted_network && !self.tls.tls_migration => return None,
-            // Peers connect to `--listen`, and without TLS they are not authenticated.
-            (false, true) if url.address == self.listen => {
-                ("TLS", "impersonate a node without a password")
-            }
             (false, true) => ("TLS", "read passwords and data in transit"),
             (true, false) if !self.tls.require_client_cert => ("authentication", full_access),
             (true, _) => return None,
@@ -251,27 +228,6 @@ mod tests {
         ListenUrl {
             address,
             tls: false,
-        }
-    }
-
-    #[test]
-    fn each_remedy_keeps_clients_from_posing_as_nodes() {
-        let mut exposed = options("http://a:1");
-        exposed.listen = "0.0.0.0:1".parse().unwrap();
-        // Neither a migration nor a port for probes is a remedy.
-        exposed.tls.tls_migration = true;
-        exposed.listen_metrics_urls.push(plaintext("0.0.0.0:2"));
-        assert!(exposed.lets_clients_pose_as_nodes());
-        let remedies: [fn(&mut NodeOptions); 4] = [
-            |options| options.listen = "[::1]:1".parse().unwrap(),
-            |options| options.listen_tls = true,
-            |options| options.etcd_listen.push(plaintext("0.0.0.0:3")),
-            |options| options.api.trusted_network = true,
-        ];
-        for remedy in remedies {
-            let mut options = exposed.clone();
-            remedy(&mut options);
-            assert!(!options.lets_clients_pose_as_nodes());
         }
     }
 

@@ -69,6 +69,7 @@ impl JoinState {
                 cluster: cluster.to_string(),
                 initial_members: vec![NodeId(1)],
                 urls: Vec::new(),
+                absent: Vec::new(),
             }),
             ..JoinState::default()
         }
@@ -169,6 +170,10 @@ pub struct Assignment {
     pub initial_members: Vec<NodeId>,
     /// The URLs of other members.
     pub urls: Vec<(NodeId, String)>,
+    /// The members that were disconnected. A stranger may have their addresses, so the node takes no
+    /// [key](crate::admission::node_key) from there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absent: Vec<NodeId>,
 }
 
 impl Assignment {
@@ -192,8 +197,10 @@ impl Assignment {
             .members
             .iter()
             .filter(|member| !member.url.is_empty());
+        let absent = status.members.iter().filter(|member| !member.connected);
         Assignment {
             id,
+            absent: absent.map(|member| member.id).collect(),
             cluster: status.cluster.clone(),
             initial_members: status.initial_members.clone(),
             urls: known

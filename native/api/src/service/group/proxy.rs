@@ -93,6 +93,7 @@ impl GroupHandle {
         if self.node.peers.links.may_have_left(node, &url) {
             return None;
         }
+        self.node.peers.prove_request(node, &mut headers).ok()?;
         headers.insert(HEADER_FORWARDED, self.node.id.0.into());
         let mut request = Request::new(());
         *request.uri_mut() = format!("http://{}{target}", url.authority).parse().ok()?;

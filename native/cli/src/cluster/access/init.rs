@@ -1,7 +1,7 @@
 //! `access init`: enables authentication in one step that is safe to repeat, so that a container
 //! without a shell can run it at every deployment.
 
-use super::ENABLE_WAIT;
+use super::{ENABLE_WAIT, trusted};
 use crate::base::output::{Failure, Output};
 use crate::client::credentials::{ACCESS_PATH, read_password_file};
 use crate::client::endpoints::{Endpoints, parse_json};
@@ -27,6 +27,10 @@ pub async fn run(endpoints: &Endpoints, file: &Path) -> Result<Output, Failure> 
         Err(failure) if requires_login(&failure) => Vec::new(),
         Err(failure) => return Err(failure),
     };
+    let note = match changes.is_empty() {
+        true => None,
+        false => trusted::describe(endpoints).await,
+    };
     let endpoints = endpoints.with_extra_time(ENABLE_WAIT);
     for (completed, change) in changes.iter().enumerate() {
         let body = Bytes::from(json!(change).to_string());
@@ -42,10 +46,10 @@ pub async fn run(endpoints: &Endpoints, file: &Path) -> Result<Output, Failure> 
     } else {
         "authentication was already enabled; nothing was changed"
     };
-    Ok(Output::line(
-        json!({ "changed": changed }),
-        line.to_string(),
-    ))
+    Ok(Output {
+        note,
+        ..Output::line(json!({ "changed": changed }), line.to_string())
+    })
 }
 
 fn requires_login(failure: &Failure) -> bool {

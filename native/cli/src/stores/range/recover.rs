@@ -28,6 +28,7 @@ use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::metrics::pluralize;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyMigration, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -271,12 +272,12 @@ impl Driver for Recovery<'_> {
         node: NodeId,
         incoming_migration: Option<&KeyMigration>,
     ) -> Result<Saved<PathBuf>, Failure> {
-        let at_node = |endpoints: &Endpoints| endpoints.at_peer_url(self.url(node));
+        let url = self.url(node);
         let Some(migration) = incoming_migration else {
             let file = file_for(&self.range.name, node, self.flags)?;
             return Ok(save_replica(
-                &at_node(&self.range_endpoints),
-                node,
+                &self.range_endpoints,
+                (node, url),
                 /* query */ "",
                 file,
             )
@@ -286,7 +287,7 @@ impl Driver for Recovery<'_> {
         let file = file_for(source_name, node, self.flags)?;
         // `hand_over` is the API's name for a key migration.
         let query = format!("&hand_over={}", migration.id);
-        let saved = save_replica(&at_node(self.endpoints), node, &query, file).await;
+        let saved = save_replica(self.endpoints, (node, url), &query, file).await;
         match &saved {
             // Before a migration copies its keys, the source range seals them, which makes them
             // read-only. A backup that was taken after that point has their final values.
@@ -437,14 +438,21 @@ fn file_for(name: &str, node: NodeId, flags: &RecoverFlags) -> Result<PathBuf, F
 /// Downloads a node's replica to `file`, including log entries that are not known to be committed.
 /// `query` is empty or holds further URL parameters.
 async fn save_replica(
-    node_endpoints: &Endpoints,
-    node: NodeId,
+    endpoints: &Endpoints,
+    (node, url): (NodeId, &str),
     query: &str,
     file: PathBuf,
 ) -> Saved<PathBuf> {
     let path = format!("/v1/backup?read=stale&uncommitted=true{query}");
     let overwrite = false;
-    let saved = save(node_endpoints, &path, &file, overwrite).await;
+    let at_node = endpoints.only(url, endpoints.timeout());
+    let saved = match save(&at_node, &path, &file, overwrite).await {
+        // The peer port serves no clients, so another node has to fetch the replica.
+        Err(failure) if failure.server_error == Some(ErrorKind::NodesOnly) => {
+            save(endpoints, &format!("{path}&node={node}"), &file, overwrite).await
+        }
+        saved => saved,
+    };
     let (header, _) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
     if header.node != node {
         // Remove the file, because its name has the wrong node ID.

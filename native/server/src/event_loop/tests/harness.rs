@@ -137,6 +137,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         urls: BTreeMap::from([(NodeId(1), url)]),
         moved: BTreeMap::new(),
         flags: Default::default(),
+        proofs: Default::default(),
         records: PeerRecords::new(dir).expect("readable"),
         inbox: Arc::clone(&inbox),
         observer: Arc::clone(&observer),

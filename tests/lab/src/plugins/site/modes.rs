@@ -51,6 +51,7 @@ pub fn initial_assignment(id: NodeId, naming: Naming) -> Assignment {
     Assignment {
         id,
         cluster: NAMED_CLUSTER.to_string(),
+        absent: Vec::new(),
         initial_members: ids.clone().collect(),
         urls: ids
             .zip((0..).map(|port| naming.url(port)))

@@ -133,6 +133,7 @@ impl Site {
             cluster: ClusterId(self.rng.bits().into()).to_string(),
             initial_members: vec![id],
             urls: Vec::new(),
+            absent: Vec::new(),
         };
         stored.initialize(assignment, self.rng.bits());
         self.hosts[self.size] = Host {

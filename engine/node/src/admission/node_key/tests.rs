@@ -1,0 +1,249 @@
+use super::*;
+use raftwerk_core::ClusterId;
+
+const PROTECTED: Situation = Situation {
+    now: Time(0),
+    is_protected: true,
+    trusts_network: false,
+    has_leader: false,
+    has_seen_leader: false,
+};
+
+const UNPROTECTED: Situation = Situation {
+    is_protected: false,
+    ..PROTECTED
+};
+
+/// A process of node `id`, in a cluster whose members are 1 to 4. `boot` also determines its secrets.
+fn start(id: u64, boot: u8, stored: Option<Keyring>) -> NodeKeys {
+    let hello = PeerHello {
+        cluster: ClusterId(7),
+        node: NodeId(id),
+        boot: boot.into(),
+        disk: 1,
+        to: NodeId(id),
+        initial_members_checksum: 0,
+        url: String::new(),
+    };
+    let peers = (1..=4).map(NodeId).collect();
+    NodeKeys::new(&hello, stored, peers, Secret([boot; 32]))
+}
+
+fn store(node: &mut NodeKeys) {
+    if let Some(keyring) = node.take_unsaved() {
+        node.on_stored(&keyring, false);
+    }
+}
+
+fn creator(id: u64, boot: u8) -> NodeKeys {
+    let mut node = start(id, boot, None);
+    node.ensure_key(None);
+    store(&mut node);
+    node
+}
+
+fn restart(node: &NodeKeys, boot: u8) -> NodeKeys {
+    start(node.node.0, boot, Some(node.keyring.clone()))
+}
+
+fn target(node: NodeId) -> Target<'static> {
+    Target {
+        node,
+        is_known_address: true,
+        members: None,
+    }
+}
+
+/// Runs an exchange up to the dialer's response.
+fn begin(dialer: &mut NodeKeys, acceptor: &mut NodeKeys, target: Target) -> (Exchange, Response) {
+    let exchange = acceptor.challenge(PROTECTED, dialer.open(Purpose::Link), b"introduction");
+    dialer.adopt(&exchange, target);
+    store(dialer);
+    let (response, _) = dialer.respond(Time(0), &exchange, Some(target));
+    (exchange, response)
+}
+
+fn dial(dialer: &mut NodeKeys, acceptor: &mut NodeKeys) -> Proof {
+    let (exchange, response) = begin(dialer, acceptor, target(acceptor.node));
+    let proof = acceptor.verify(&exchange, response);
+    store(acceptor);
+    proof
+}
+
+fn introduce(first: &mut NodeKeys, second: &mut NodeKeys) {
+    assert_eq!(dial(first, second), Proof::None);
+    assert_eq!(dial(second, first), Proof::Connection);
+    assert_eq!(dial(first, second), Proof::Connection);
+}
+
+/// Node 1, and node 2 that has joined it.
+fn pair() -> (NodeKeys, NodeKeys) {
+    let mut first = creator(1, 1);
+    let mut second = start(2, 2, None);
+    introduce(&mut first, &mut second);
+    (first, second)
+}
+
+#[test]
+fn nodes_that_created_keys_separately_all_connect() {
+    let [mut one, mut two, mut three, mut four] = [1, 2, 3, 4].map(|id| creator(id, id as u8));
+    introduce(&mut one, &mut two);
+    introduce(&mut three, &mut four);
+    introduce(&mut two, &mut three);
+    assert_eq!(dial(&mut four, &mut one), Proof::None);
+    assert_eq!(dial(&mut one, &mut four), Proof::Connection);
+}
+
+#[test]
+fn responses_and_challenges_cannot_be_replayed() {
+    let (mut first, mut second) = pair();
+    let (old, response) = begin(&mut first, &mut second, target(NodeId(2)));
+    let again = second.challenge(PROTECTED, old.opening, &old.introduction);
+    assert_eq!(second.verify(&again, response), Proof::None);
+    let reflected = Response::with_proof(again.challenge.proofs[0]);
+    assert_eq!(second.verify(&again, reflected), Proof::None);
+    let replayed = Exchange {
+        opening: first.open(Purpose::Link),
+        ..old
+    };
+    let (response, verified) = first.respond(Time(0), &replayed, Some(target(NodeId(2))));
+    assert!(verified.is_none() && response.proof.is_none() && !response.has_keys());
+}
+
+#[test]
+fn proof_covers_the_keys_and_the_introduction() {
+    let (mut first, mut second) = pair();
+    let (mut exchange, response) = begin(&mut first, &mut second, target(NodeId(2)));
+    let mut planted = response.clone();
+    planted.keys.push(Secret([9; 32]));
+    assert_eq!(second.verify(&exchange, planted), Proof::None);
+    exchange.introduction.push(b'!');
+    assert_eq!(second.verify(&exchange, response), Proof::None);
+}
+
+#[test]
+fn request_proof_ends_with_the_run_of_its_receiver() {
+    let (mut first, mut second) = pair();
+    let exchange = second.challenge(PROTECTED, first.open(Purpose::Link), b"");
+    let (_, verified) = first.respond(Time(0), &exchange, Some(target(NodeId(2))));
+    let proof = verified.unwrap().request_proof;
+    assert!(second.verifies_request(proof));
+    assert!(!first.verifies_request(proof));
+    assert!(!restart(&second, 3).verifies_request(proof));
+}
+
+#[test]
+fn stranger_at_a_dead_members_address_gets_and_plants_nothing() {
+    let (mut first, _) = pair();
+    // Node 3 has never met node 2.
+    let mut third = start(3, 3, None);
+    introduce(&mut first, &mut third);
+    for node in [&mut first, &mut third] {
+        let mut stranger = creator(2, 9);
+        assert_eq!(dial(&mut stranger, node), Proof::None);
+        let (_, response) = begin(node, &mut stranger, target(NodeId(2)));
+        assert!(response.proof.is_none() && !response.has_keys());
+        assert_eq!(node.keyring.keys.len(), 1);
+        node.on_old_release(Time(0), target(NodeId(2)));
+        assert_eq!(node.stance(PROTECTED), Stance::Strict);
+    }
+}
+
+#[test]
+fn exchange_that_is_relayed_to_another_member_opens_no_connection() {
+    let (mut first, mut second) = pair();
+    let (exchange, response) = begin(&mut first, &mut second, target(NodeId(3)));
+    assert!(!response.has_keys());
+    assert_eq!(second.verify(&exchange, response), Proof::Introduction);
+}
+
+#[test]
+fn keys_are_offered_only_to_members_at_their_known_address() {
+    let mut first = creator(1, 1);
+    let suggested = Target {
+        is_known_address: false,
+        ..target(NodeId(2))
+    };
+    for target in [suggested, target(NodeId(9))] {
+        let (_, response) = begin(&mut first, &mut start(target.node.0, 9, None), target);
+        assert!(!response.has_keys());
+    }
+}
+
+#[test]
+fn offer_is_adopted_only_from_a_dialed_member() {
+    let mut first = creator(1, 1);
+    let mut joiner = start(2, 2, None);
+    assert_eq!(dial(&mut creator(1, 9), &mut joiner), Proof::None);
+    assert_eq!(dial(&mut joiner, &mut first), Proof::None);
+    assert_eq!(joiner.stance(UNPROTECTED), Stance::Strict);
+    assert_eq!(joiner.problem(UNPROTECTED).unwrap().kind, NODE_UNPROVEN);
+    introduce(&mut first, &mut joiner);
+    assert_eq!(joiner.keyring.keys, first.keyring.keys);
+    assert_eq!(joiner.problem(UNPROTECTED), None);
+}
+
+#[test]
+fn keys_of_a_deceived_joiner_do_not_spread() {
+    let mut first = start(1, 1, None);
+    first.ensure_key(Some(&BTreeSet::new()));
+    store(&mut first);
+    let mut joiner = start(2, 2, None);
+    introduce(&mut creator(3, 9), &mut joiner);
+    for _ in 0..2 {
+        assert_eq!(dial(&mut joiner, &mut first), Proof::None);
+        assert_eq!(dial(&mut first, &mut joiner), Proof::None);
+    }
+}
+
+#[test]
+fn key_is_used_only_once_it_is_stored() {
+    let mut first = creator(1, 1);
+    let mut joiner = start(2, 2, None);
+    dial(&mut first, &mut joiner);
+    let exchange = first.challenge(PROTECTED, joiner.open(Purpose::Link), b"");
+    joiner.adopt(&exchange, target(NodeId(1)));
+    let (response, _) = joiner.respond(Time(0), &exchange, Some(target(NodeId(1))));
+    assert!(response.proof.is_none() && joiner.is_unsaved());
+}
+
+#[test]
+fn node_without_a_leader_may_have_missed_authentication() {
+    let mut node = restart(&pair().0, 3);
+    assert_eq!(node.stance(UNPROTECTED), Stance::Undecided);
+    let led = Situation {
+        has_leader: true,
+        ..UNPROTECTED
+    };
+    assert_eq!(node.stance(led), Stance::Open);
+    // Without authentication, a rollback needs no flag.
+    node.on_old_release(Time(0), target(NodeId(2)));
+    assert_eq!(node.stance(UNPROTECTED), Stance::Open);
+}
+
+#[test]
+fn old_release_keeps_the_cluster_open_only_while_it_runs() {
+    let mut node = creator(1, 1);
+    node.on_old_release(Time(0), target(NodeId(2)));
+    assert_eq!(node.problem(PROTECTED).unwrap().kind, UNPROVEN_ACCEPTED);
+    let later = Situation {
+        now: Time(0) + FINDING_LIFETIME,
+        ..PROTECTED
+    };
+    assert_eq!(node.stance(later), Stance::Strict);
+    node.on_still_connected(later.now, NodeId(2));
+    assert_eq!(node.stance(later), Stance::Tolerant);
+    introduce(&mut node, &mut creator(2, 2));
+    assert_eq!(node.stance(later), Stance::Strict);
+}
+
+#[test]
+fn only_a_node_that_may_have_been_wiped_believes_strangers() {
+    let node = creator(1, 1);
+    assert!(node.believes_unproven(PROTECTED));
+    assert!(!restart(&node, 2).believes_unproven(PROTECTED));
+    assert!(!node.believes_unproven(Situation {
+        has_seen_leader: true,
+        ..PROTECTED
+    }));
+}
