@@ -72,7 +72,8 @@ pub enum Pending {
 pub(crate) struct Proofs {
     keys: Mutex<NodeKeys>,
     /// Held from taking the keyring until it is written, so that an older one never replaces a newer.
-    saving: Mutex<()>,
+    /// It says whether the last write has failed.
+    saving: Mutex<bool>,
     options: ProofOptions,
 }
 
@@ -154,15 +155,19 @@ impl Peers {
     }
 
     fn save_keys(&self) {
-        let _guard = self.proofs.saving.lock();
+        let mut has_failed = self.proofs.saving.lock();
         let Some(keyring) = self.proofs.keys.lock().take_unsaved() else {
             return;
         };
         let saved = self.records.save_keyring(&keyring);
-        self.proofs.keys.lock().on_stored(&keyring, saved.is_err());
-        if let Err(err) = saved {
-            warn!(parent: &self.span, "{err}");
+        self.proofs.keys.lock().on_stored(&keyring);
+        if let Err(err) = &saved {
+            self.proofs.keys.lock().on_store_failed();
+            if !*has_failed {
+                warn!(parent: &self.span, "{err}");
+            }
         }
+        *has_failed = saved.is_err();
     }
 
     /// The receiver completes once the keys are stored, or at once if there is nothing to store.

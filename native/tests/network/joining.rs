@@ -186,20 +186,12 @@ fn join_with_auth_but_no_tls_needs_root() {
     };
     let flags = "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600";
     net.start(1, flags);
-    // Any client could pose as a node, so neither API enables authentication.
-    let rejection = try_sh(ENABLE_AUTH).unwrap_err();
-    assert!(rejection.contains("--trusted-network"), "{rejection}");
-    let rejection = try_sh("etcdctl --endpoints 10.9.0.1:7878 auth enable").unwrap_err();
-    assert!(rejection.contains("--trusted-network"), "{rejection}");
-    net.kill(1);
-    net.start(1, &format!("{flags} --trusted-network"));
-    sh("raftwerk access enable --timeout 60");
-    // A cluster that already has authentication runs without the flag, with a warning.
-    net.kill(1);
-    net.start(1, flags);
-    sh("raftwerk access enable --user root:secret --timeout 60");
+    sh(ENABLE_AUTH);
     let status = sh("raftwerk status --check --user root:secret --timeout 60");
-    assert!(status.contains("impersonate a node"), "{status}");
+    assert!(
+        status.contains("read passwords and data in transit"),
+        "{status}"
+    );
     // Node 2 finds the cluster through node 1's DNS server. Without TLS, it cannot prove that it is
     // a node, so it waits until root has added it.
     net.start(2, "--join srv://raftwerk.internal@10.9.0.1:8600");

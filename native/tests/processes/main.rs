@@ -27,6 +27,7 @@ mod gateway;
 mod launcher;
 mod locks;
 mod membership;
+mod node_key;
 mod page;
 mod play;
 mod ranges;

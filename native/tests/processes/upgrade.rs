@@ -5,6 +5,7 @@
 
 use crate::common::members::{Learners, Voters, wait_for_members};
 use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
+use crate::node_key::{as_root, expect_closed, expect_service, protect};
 use rustix::process::Signal;
 use std::time::Instant;
 
@@ -35,6 +36,11 @@ enum Version {
     New,
 }
 
+fn released_binary() -> String {
+    std::env::var("RAFTWERK_RELEASED")
+        .expect("RAFTWERK_RELEASED names the released binary: run `cargo xtask test upgrade`")
+}
+
 struct Upgrade {
     cluster: Cluster,
     writers: Writers,
@@ -54,8 +60,7 @@ impl Upgrade {
     }
 
     async fn start_with(mut cluster: Cluster) -> Upgrade {
-        let released = std::env::var("RAFTWERK_RELEASED")
-            .expect("RAFTWERK_RELEASED names the released binary: run `cargo xtask test upgrade`");
+        let released = released_binary();
         for id in cluster.ids() {
             cluster.programs.insert(id, released.clone());
         }
@@ -268,4 +273,77 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
         }
     }
     upgrade.writers.finish(&upgrade.cluster).await;
+}
+
+/// Three nodes of the released binary, with authentication and no TLS.
+async fn protected_release() -> Cluster {
+    let mut cluster = Cluster::new(3, &FLAGS);
+    for id in cluster.ids() {
+        cluster.programs.insert(id, released_binary());
+    }
+    cluster.start_in_order().await;
+    cluster.leader().await;
+    protect(&cluster, "status: 0");
+    cluster
+}
+
+/// Restarts one node of such a cluster, and waits until all serve.
+fn restart_protected(cluster: &mut Cluster, id: u64, version: Version) {
+    cluster.kill(id);
+    match version {
+        Version::Released => cluster.programs.insert(id, released_binary()),
+        Version::New => cluster.programs.remove(&id),
+    };
+    cluster.restart(id);
+    expect_service(cluster, &format!("after-{id}"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn authentication_without_tls_becomes_protected_and_rolls_back() {
+    let mut cluster = protected_release().await;
+    for id in [1, 2] {
+        restart_protected(&mut cluster, id, Version::New);
+        as_root(&cluster, id, "status", "runs an older release");
+    }
+    restart_protected(&mut cluster, 3, Version::Released);
+    restart_protected(&mut cluster, 3, Version::New);
+    cluster
+        .ids()
+        .into_iter()
+        .for_each(|id| expect_closed(&cluster, id));
+    expect_service(&cluster, "protected");
+
+    // Without the flag, a member that has proved itself cannot return as 0.11.0.
+    cluster.kill(3);
+    cluster.programs.insert(3, released_binary());
+    cluster.restart(3);
+    cluster.expect_log(3, "has not proved that it is a member");
+    expect_closed(&cluster, 1);
+    restart_protected(&mut cluster, 3, Version::New);
+
+    cluster.flags.push("--trusted-network".to_string());
+    for version in [Version::New, Version::Released, Version::New] {
+        for id in cluster.ids() {
+            restart_protected(&mut cluster, id, version);
+        }
+    }
+    as_root(&cluster, 1, "status", "because it has --trusted-network");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn dead_member_of_the_release_does_not_keep_the_cluster_open() {
+    let mut cluster = protected_release().await;
+    cluster.ids().into_iter().for_each(|id| cluster.kill(id));
+    cluster.programs.clear();
+    cluster.removed.push(3);
+    cluster.ids().into_iter().for_each(|id| cluster.restart(id));
+    expect_service(&cluster, "upgraded");
+    expect_closed(&cluster, 1);
+    cluster.removed.clear();
+    for version in [Version::Released, Version::New] {
+        restart_protected(&mut cluster, 3, version);
+    }
+    expect_closed(&cluster, 1);
 }

@@ -218,6 +218,13 @@ fn disks_are_rolled_back_and_names_move() {
     assert_counters_reach("joining", AtLeast(2), names);
 }
 
+#[test]
+fn nodes_must_prove_themselves() {
+    let names = "site.enabled_without_member site.members_added_by_root site.squatters
+        site.undecided_steps";
+    assert_counters_reach("joining", AtLeast(2), names);
+}
+
 /// A second cluster may serve at an address that no member guards. The check decides that by the
 /// same reasoning as the server, so a mistake in both would show only as more exemptions.
 #[test]

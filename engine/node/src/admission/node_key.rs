@@ -55,6 +55,7 @@ use raftwerk_core::{Span, Time};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The kind of problem if a node's peers demand a proof that it cannot give.
@@ -86,7 +87,8 @@ pub struct Situation {
 }
 
 /// What a node does with a peer that gives no proof.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Stance {
     /// Accepts it, because any client may do everything too.
     Open,
@@ -217,10 +219,14 @@ impl NodeKeys {
     }
 
     /// Puts the keys to use, even if the write has failed: a cluster with full disks must be able to
-    /// free some space. They are then returned for another write.
-    pub fn on_stored(&mut self, keyring: &Keyring, has_failed: bool) {
+    /// free some space.
+    pub fn on_stored(&mut self, keyring: &Keyring) {
         self.stored_keys = self.stored_keys.max(keyring.keys.len());
-        self.is_unsaved |= has_failed;
+    }
+
+    /// Makes [`Self::take_unsaved`] return the keys again.
+    pub fn on_store_failed(&mut self) {
+        self.is_unsaved = true;
     }
 
     fn keys(&self) -> &[Secret] {
@@ -311,7 +317,7 @@ impl NodeKeys {
                 node: self.node,
                 boot: self.boot,
                 nonce: self.nonce(),
-                is_protected: self.is_protected(situation),
+                stance: self.stance(situation),
                 proofs: Vec::new(),
             },
         };
@@ -376,11 +382,16 @@ impl NodeKeys {
         let Some(key) = shared_key else {
             // A node without keys is joining, and knows nothing about the cluster.
             if !challenge.proofs.is_empty() && self.is_member(target) {
-                let finding = match challenge.is_protected {
-                    true => Finding::Protected,
-                    false => Finding::Open,
-                };
-                self.record(now, target.node, finding);
+                match challenge.stance {
+                    // Members with different keys must not wait for each other, but this one may.
+                    Stance::Undecided if self.keys().is_empty() => {}
+                    Stance::Open | Stance::Undecided => {
+                        self.record(now, target.node, Finding::Open)
+                    }
+                    Stance::Tolerant | Stance::Strict => {
+                        self.record(now, target.node, Finding::Protected)
+                    }
+                }
             }
             return (response, None);
         };

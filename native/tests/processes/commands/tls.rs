@@ -270,8 +270,8 @@ fn probe_port_serves_no_keys() {
 }
 
 /// Nodes 1 and 2 form a cluster over plaintext peer ports, and serve their clients at `@3` and `@4`.
-#[test]
-fn plaintext_peer_port_serves_no_clients_if_they_need_certificates() {
+#[tokio::test]
+async fn plaintext_peer_port_serves_no_clients_if_they_need_certificates() {
     let cluster = Cluster::reserve_addresses(5);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("server");
@@ -282,8 +282,13 @@ fn plaintext_peer_port_serves_no_clients_if_they_need_certificates() {
     let _nodes = [(1, first), (2, second)]
         .map(|(id, addresses)| cluster.launch_node(id, &format!("{addresses} {tls}")));
     cluster.expect_log(1, "can impersonate a node");
-    cluster.expect_log(2, "joined the cluster");
     let client = "--cacert ca.pem --cert client.pem --key client.key";
+    cluster.expect_log(2, "root must run `raftwerk member add 2");
+    cluster.expect_change(
+        &format!("member add 2 @2 {client} --endpoint https://@3"),
+        SUCCESS,
+    );
+    cluster.expect_log(2, "joined the cluster");
     for command in ["put city Basel", "status --check"] {
         let line = format!("{command} {client} --endpoint https://@4");
         cluster.expect_cli(&line, SUCCESS);
@@ -304,6 +309,9 @@ fn plaintext_peer_port_serves_no_clients_if_they_need_certificates() {
     ] {
         cluster.expect_curl(&format!("http://@1/{request}"), rejection);
     }
+    let forged = cluster.client(1).with_headers(&[("via", "1.1 raftwerk")]);
+    assert_eq!(forged.get("/v1/kv/city").await.status, 403);
+    crate::node_key::expect_closed(&cluster, 1);
     for path in ["readyz", "health", "metrics", "v1/cluster"] {
         cluster.expect_curl(&format!("http://@1/{path}"), "200 OK");
     }
@@ -325,7 +333,7 @@ fn plaintext_peer_port_serves_no_clients_if_they_need_certificates() {
     cluster.expect_curl(&format!("{WEBSOCKET} {api}/observe?node=1"), "101 Switch");
 }
 
-/// `range recover` downloads the surviving replica from its node's peer URL.
+/// `range recover` cannot download the surviving replica from its peer URL, so a node relays it.
 #[tokio::test]
 async fn range_recovers_if_peer_ports_serve_no_clients() {
     let cluster = Cluster::reserve_addresses(6);

@@ -13,6 +13,7 @@
 //! | `names`      | host names, and the cache of their lookups                |
 //! | `server`     | the event loop of a running node                          |
 //! | `links`      | connections and handshakes                                |
+//! | `proofs`     | node keys, authentication and strangers                   |
 //! | `operations` | what the operator does                                    |
 //! | `neighbors`  | legitimate second clusters, restores and recoveries       |
 //! | `rollback`   | old disk images                                           |
@@ -27,6 +28,7 @@ mod names;
 mod neighbors;
 mod operations;
 mod process;
+mod proofs;
 mod properties;
 mod requests;
 mod rollback;
@@ -89,6 +91,7 @@ struct Site {
     cell: Option<Rc<RefCell<Site>>>,
     mode: Mode,
     naming: Naming,
+    security: proofs::Security,
     /// The current IP address of each name that has changed it.
     ips: BTreeMap<String, u64>,
     /// Whether requests get lost.
@@ -155,6 +158,7 @@ impl Site {
             cell: None,
             mode,
             naming,
+            security: proofs::Security::new(&mut rng),
             ips: BTreeMap::new(),
             is_lossy: rng.below(2) == 0,
             keeps_images: mode == Mode::Bootstrap && size > 1 && rng.below(3) == 0,

@@ -1,5 +1,6 @@
 //! The messages of an exchange, and the texts that their HMACs cover.
 
+use super::Stance;
 use crate::access::Secret;
 use crate::used_ids::UsedIds;
 use hmac::{Hmac, KeyInit, Mac};
@@ -46,7 +47,7 @@ pub struct Challenge {
     pub(super) node: NodeId,
     pub(super) boot: u64,
     pub(super) nonce: Tag,
-    pub(super) is_protected: bool,
+    pub(super) stance: Stance,
     pub(super) proofs: Vec<Tag>,
 }
 
@@ -102,10 +103,10 @@ impl Exchange {
             node,
             boot,
             nonce,
-            is_protected,
+            stance,
             proofs: _,
         } = &self.challenge;
-        let acceptor = (node, boot, nonce, is_protected);
+        let acceptor = (node, boot, nonce, stance);
         let length = self.introduction.len();
         let mut text = encode(&(role, cluster, self.opening, acceptor, length));
         text.extend(&self.introduction);

@@ -31,7 +31,7 @@ fn start(id: u64, boot: u8, stored: Option<Keyring>) -> NodeKeys {
 
 fn store(node: &mut NodeKeys) {
     if let Some(keyring) = node.take_unsaved() {
-        node.on_stored(&keyring, false);
+        node.on_stored(&keyring);
     }
 }
 

@@ -82,7 +82,7 @@ pub fn is_client_request(node: &LocalNode, route: Route, request: &Request<Body>
     route.policy().charts == Charts::Timed
         && !request.headers().contains_key(HEADER_FORWARDED)
         && !matches!(
-            node_selection::target_url(node, route, request),
+            node_selection::target(node, route, request),
             Ok(Some(_))
         )
 }

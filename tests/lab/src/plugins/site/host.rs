@@ -8,6 +8,7 @@ use super::server::Server;
 use crate::runner::CheckError;
 use raftwerk_core::{ClusterId, Durable, Time};
 use raftwerk_node::admission::joining::{Assignment, Discovery, JoinState};
+use raftwerk_node::admission::node_key::Keyring;
 use raftwerk_node::admission::{
     CLUSTER_NOT_FOUND, Exclusion, Locations, PeerDiskIds, StartFlags, StartMode, UsedIds, Verdicts,
     initial_log,
@@ -86,6 +87,8 @@ pub struct Directory {
     pub used_ids: UsedIds,
     pub reporters: Vec<NodeId>,
     pub verdicts: Verdicts,
+    pub keyring: Option<Keyring>,
+    pub absent: Vec<NodeId>,
     pub is_removed: bool,
     pub is_archive_scheduled: bool,
 }
@@ -114,6 +117,7 @@ impl Directory {
         let joins = !assignment.initial_members.contains(&assignment.id);
         self.identity = Some((assignment.id, ClusterId(cluster)));
         self.disk = disk;
+        self.absent = assignment.absent;
         self.log = initial_log(joins, &assignment.initial_members);
         self.initial_members = assignment.initial_members;
         self.addresses = assignment.urls.into_iter().collect();

@@ -1,9 +1,11 @@
 //! Connections between nodes, in place of `raftwerk_peers`. Each carries messages one way.
 
+use super::proofs::Proofs;
 use super::server::{Caller, ProcessId, Server};
 use super::{STEP, Site, unix_seconds};
 use raftwerk_core::{Span, Time};
 use raftwerk_node::ReplicaInput;
+use raftwerk_node::admission::node_key::{Proof, Stance};
 use raftwerk_node::admission::{
     Dialer, DuplicateCheck, HandshakeError, Introduction, Meeting, OtherProcess, PROBE_INTERVAL,
     PeerAddress, Rejection, Side, candidate_addresses, check_handshake, check_process,
@@ -26,6 +28,10 @@ const SEARCH_INTERVAL: Span = Span::millis(2_000);
 struct Outgoing {
     address: PeerAddress,
     connection: Option<ProcessId>,
+    /// The peer proved itself on this connection.
+    is_proven: bool,
+    /// It has done so on this or on another one.
+    is_verified: bool,
     last_tried: Option<PeerUrl>,
     next_attempt: Time,
     duplicate_check: DuplicateCheck,
@@ -34,6 +40,7 @@ struct Outgoing {
 struct Incoming {
     process: ProcessId,
     disk: u64,
+    is_proven: bool,
     last_ping: Time,
 }
 
@@ -58,6 +65,15 @@ impl Links {
         Some(self.outgoing.get(&peer)?.address.published().to_string())
     }
 
+    pub fn known_url(&self, peer: NodeId) -> Option<&PeerUrl> {
+        Some(&self.outgoing.get(&peer)?.address.known)
+    }
+
+    pub fn are_verified(&self) -> bool {
+        let mut links = self.outgoing.values();
+        links.all(|link| link.connection.is_none() || link.is_verified)
+    }
+
     fn keeps(&self, peer: NodeId) -> bool {
         self.kept.as_ref().is_none_or(|kept| kept.contains(&peer))
     }
@@ -79,6 +95,8 @@ impl Server {
         let link = self.links.outgoing.entry(peer).or_insert(Outgoing {
             address: PeerAddress::new(parsed, None),
             connection: None,
+            is_proven: false,
+            is_verified: false,
             last_tried: None,
             next_attempt: Time(0),
             duplicate_check: DuplicateCheck::default(),
@@ -152,7 +170,7 @@ impl Server {
         if uptime.0.is_multiple_of(PROBE_INTERVAL.0) {
             for (url, introduction) in self.dialer().probes(unix_seconds(site.now)) {
                 if let Some(host) = site.host_at(self.id.host, &url) {
-                    self.introduce(site, host, &introduction);
+                    self.introduce(site, host, &introduction, None);
                 }
             }
         }
@@ -172,6 +190,13 @@ impl Server {
         if !is_member || unreachable.is_empty() {
             return;
         }
+        if !self.stance(site.now).accepts_unproven() {
+            for peer in &unreachable {
+                if let Some(url) = site.security.member_urls.get(&(self.hello.cluster, *peer)) {
+                    self.add_peer(*peer, url);
+                }
+            }
+        }
         for asked in self.known_addresses(site.now) {
             let host = site.host_at(self.id.host, &asked);
             let server = host.and_then(|host| site.server(host));
@@ -190,10 +215,12 @@ impl Server {
     /// Closes dead connections, and dials the peers that have none.
     pub fn maintain_links(&mut self, site: &mut Site) {
         let now = site.now;
+        let is_strict = self.stance(now) == Stance::Strict;
         let closed = self.links.incoming.extract_if(.., |_, incoming| {
             let dialer = site.process(incoming.process);
             dialer.and_then(|dialer| dialer.links.connection(self.hello.node)) != Some(self.id)
                 || now.since(incoming.last_ping) >= SILENCE_TIMEOUT
+                || (is_strict && !incoming.is_proven)
         });
         for (peer, _) in Vec::from_iter(closed) {
             if !self.links.keeps(peer) {
@@ -203,7 +230,11 @@ impl Server {
         for peer in Vec::from_iter(self.links.ids()) {
             let before = self.links.connection(peer);
             let after = match before {
-                Some(process) => self.ping(site, process),
+                Some(_) if is_strict && !self.links.link(peer).is_proven => None,
+                Some(process) => {
+                    self.share_keys(site, peer, process);
+                    self.ping(site, process)
+                }
                 None if now >= self.links.link(peer).next_attempt => self.dial(site, peer),
                 None => None,
             };
@@ -214,6 +245,25 @@ impl Server {
                     ReplicaInput::Link(peer.main_replica(), after.is_some()),
                 );
             }
+        }
+    }
+
+    /// Repeats the exchange beside a connection that was opened without a proof.
+    fn share_keys(&mut self, site: &mut Site, peer: NodeId, process: ProcessId) {
+        let now = site.now;
+        let link = self.links.link(peer);
+        if link.is_proven {
+            return;
+        }
+        self.keys.on_still_connected(now, peer);
+        if link.is_verified || now < link.next_attempt || site.server(process.host).is_none() {
+            return;
+        }
+        link.next_attempt = now + PROBE_INTERVAL;
+        let url = link.address.known.clone();
+        if let Some(acceptor) = site.process(process) {
+            let proofs = self.exchange_proofs(now, acceptor, Some((peer, &url)));
+            self.links.link(peer).is_verified = proofs.is_acceptor_proven;
         }
     }
 
@@ -242,11 +292,14 @@ impl Server {
         link.last_tried = Some(url.clone());
         link.next_attempt = now + BACKOFF;
         let text = url.to_string();
-        let host = site.host_at(self.id.host, &text)?;
+        let Some(host) = site.host_at(self.id.host, &text) else {
+            self.meet_squatter(site, peer, &url);
+            return None;
+        };
         let introduction = self.dialer().introduce(peer, &text);
-        let acceptor = self.introduce(site, host, &introduction)?;
+        let (acceptor, proofs) = self.introduce(site, host, &introduction, Some((peer, &url)))?;
         let acceptor_id = acceptor.id;
-        let result = self.handshake(now, peer, acceptor, &introduction);
+        let result = self.handshake(now, peer, acceptor, &introduction, proofs);
         let link = self.links.link(peer);
         if let Err(err) = result {
             if url == link.address.known {
@@ -255,6 +308,8 @@ impl Server {
             return None;
         }
         link.duplicate_check = DuplicateCheck::default();
+        link.is_proven = proofs.is_acceptor_proven;
+        link.is_verified = link.is_proven;
         if link.address.mark_reached(&url) && self.links.keeps(peer) {
             self.dir.addresses.insert(peer, text);
         }
@@ -268,11 +323,30 @@ impl Server {
         peer: NodeId,
         acceptor: &mut Server,
         introduction: &Introduction,
+        proofs: Proofs,
     ) -> Result<(), HandshakeError> {
         let id = self.hello.node;
-        acceptor
-            .validate(now, &self.hello_to(peer), Some(introduction))
+        let is_proven = proofs.dialer == Proof::Connection;
+        let hello = self.hello_to(peer);
+        let admitted = acceptor.check_proof(now, &hello, is_proven);
+        if matches!(admitted, Err(HandshakeError::Unproven(_))) && acceptor.may_be_wiped(now) {
+            // The acceptor sends its hello anyway, to learn whether it has lost its data.
+            let reason = self
+                .node
+                .admission()
+                .reject_unproven(&self.hello, &acceptor.hello_to(id));
+            if reason.rejection() == Rejection::DataLost {
+                acceptor
+                    .node
+                    .handle(now, Input::DataLossReported(id, introduction.leads));
+            }
+        }
+        admitted
+            .and_then(|()| acceptor.validate(now, &hello, Some(introduction)))
             .inspect_err(|err| {
+                if !proofs.is_acceptor_proven && !self.believes_unproven(now) {
+                    return;
+                }
                 if err.rejection() == Rejection::DataLost {
                     self.node.handle(now, Input::DataLossReported(peer, false));
                 }
@@ -293,10 +367,15 @@ impl Server {
         let incoming = Incoming {
             process: self.id,
             disk: self.hello.disk,
+            is_proven,
             last_ping: now,
         };
         acceptor.links.incoming.insert(id, incoming);
-        self.validate(now, &acceptor.hello_to(id), None)
+        acceptor.knows_protection |= self.settings().access.enabled;
+        let hello = acceptor.hello_to(id);
+        self.check_proof(now, &hello, proofs.is_acceptor_proven)
+            .and_then(|()| self.validate(now, &hello, None))
+            .inspect(|()| self.knows_protection |= acceptor.settings().access.enabled)
             .inspect_err(|err| {
                 if err.rejection() == Rejection::DataLost {
                     acceptor
@@ -304,6 +383,18 @@ impl Server {
                         .handle(now, Input::DataLossReported(id, introduction.leads));
                 }
             })
+    }
+
+    fn check_proof(
+        &self,
+        now: Time,
+        theirs: &PeerHello,
+        is_proven: bool,
+    ) -> Result<(), HandshakeError> {
+        if is_proven || self.stance(now).accepts_unproven() {
+            return Ok(());
+        }
+        Err(self.node.admission().reject_unproven(&self.hello, theirs))
     }
 
     fn hello_to(&self, to: NodeId) -> PeerHello {
@@ -352,12 +443,19 @@ impl Server {
         site: &'a mut Site,
         host: usize,
         request: &Introduction,
-    ) -> Option<&'a mut Server> {
+        dialed: Option<(NodeId, &PeerUrl)>,
+    ) -> Option<(&'a mut Server, Proofs)> {
         let now = site.now;
         if let Some(discovery) = &mut site.hosts[host].discovery {
             discovery.on_introduction(request.clone());
         }
         let acceptor = site.hosts[host].server_mut()?;
+        let is_believed =
+            acceptor.hello.cluster != self.hello.cluster || acceptor.believes_unproven(now);
+        let proofs = self.exchange_proofs(now, acceptor, dialed);
+        if !is_believed && proofs.dialer == Proof::None {
+            return Some((acceptor, proofs));
+        }
         if request.concerns_rival(&acceptor.hello) {
             let response = acceptor.dialer().respond();
             acceptor.meet(now, Side::Acceptor, &response, request);
@@ -375,7 +473,7 @@ impl Server {
         } else if request.invites(&acceptor.hello) {
             acceptor.known.prober = Some(request.url.clone());
         }
-        Some(acceptor)
+        Some((acceptor, proofs))
     }
 
     fn meet(&mut self, now: Time, side: Side, ours: &Introduction, theirs: &Introduction) {

@@ -80,7 +80,13 @@ impl Site {
                     })
                 })
         };
-        self.require("GetsBackIn: the members do not connect", is_steady)
+        self.require("GetsBackIn: the members do not connect", is_steady)?;
+        let servers = Vec::from_iter((0..self.size).filter_map(|host| self.server(host)));
+        if servers.len() == self.size && servers.iter().all(|server| server.links.are_verified()) {
+            let ids = Vec::from_iter(servers.iter().map(|server| server.hello.node));
+            self.security.established.extend(ids);
+        }
+        Ok(())
     }
 
     pub(super) fn require(

@@ -51,6 +51,7 @@ enum Operation {
     /// Restarts a host with its directory from an earlier moment.
     RollBack(usize),
     FollowAdvice(usize),
+    EnableAuthentication,
     /// Requires the running hosts to get back in while the others stay down.
     Settle,
 }
@@ -69,6 +70,7 @@ impl Site {
         self.start_all();
         self.settle()?;
         self.run_for(Span::millis(2_000))?;
+        self.wait_until_steady()?;
         // Each seed omits some kinds of operations, and so explores the others more deeply.
         let omitted = self.rng.bits();
         if omitted & OLD_CLUSTER == 0 {
@@ -164,6 +166,7 @@ impl Site {
                 (if is_up { 1 } else { 20 }, Operation::Start(host)),
                 (4, Operation::FollowAdvice(host)),
                 (1, Operation::Settle),
+                (10, Operation::EnableAuthentication),
                 (4, Operation::StartCopies),
                 (20, Operation::RollBack(host)),
                 (optional(0, stop_weight), Operation::Pause(host)),
@@ -215,6 +218,7 @@ impl Site {
                     && (0..self.size).all(|host| self.is_member(host))
             }
             Operation::FollowAdvice(host) => self.hosts[host].advice(self.now).is_some(),
+            Operation::EnableAuthentication => self.may_enable_authentication(),
             Operation::RollBack(host) => self.may_roll_back(host),
             Operation::Settle => self.has_quorum(|_| true),
             Operation::Start(_) | Operation::RotateAddresses | Operation::TrialCluster { .. } => {
@@ -258,6 +262,7 @@ impl Site {
             Operation::CopyStoppedCluster => self.copy_stopped_cluster()?,
             Operation::TrialCluster { stray_port } => self.run_trial(stray_port)?,
             Operation::FollowAdvice(host) => _ = self.follow_advice(host),
+            Operation::EnableAuthentication => self.enable_authentication(),
             Operation::RollBack(host) => self.roll_back(host)?,
             Operation::Settle => self.settle()?,
         }

@@ -2,13 +2,18 @@
 
 use super::host::Directory;
 use super::links::Links;
+use super::proofs::{self, Protection};
 use super::requests::Response;
 use super::{STEP, Site};
-use raftwerk_core::{Config, EntryBody, Message, Output as RaftOutput, Raft, Span, Time, View};
+use raftwerk_core::{
+    Config, Entry, EntryBody, Message, Output as RaftOutput, Raft, Span, Time, View,
+};
 use raftwerk_kv::{Command, CommandResult, Request, Store};
 use raftwerk_node::admission::lifecycle::driver::AddError;
+use raftwerk_node::admission::node_key::NodeKeys;
 use raftwerk_node::admission::{Admission, Exclusion, KnownAddresses, Origin, StartState, UsedIds};
 use raftwerk_node::forward::RetryWindow;
+use raftwerk_node::freshness::enabling_revision;
 use raftwerk_node::node::{
     self, Attempt, AttemptId, AttemptResult, Call, Environment, Input, MAIN, NodeConfig, Output,
     ReplicaOutput, ReplicaWork,
@@ -120,6 +125,10 @@ pub struct Server {
     /// Client writes that the checks have yet to see, as (revision, key).
     pub acknowledged: Vec<(u64, u64)>,
     pub has_seen_leader: bool,
+    pub keys: NodeKeys,
+    pub has_created_key: bool,
+    /// Its flags, its log or a peer say that nodes need a proof.
+    pub knows_protection: bool,
     inbox: Vec<Packet>,
 }
 
@@ -175,10 +184,18 @@ impl Server {
             url: host.url.clone(),
         };
         admission.newer_logs.clone_from(&dir.locations.newer_logs);
-        admission.start(
-            site.now,
-            &StartState::of(id, &dir.initial_members, &dir.log),
-        );
+        let start = StartState::of(id, &dir.initial_members, &dir.log);
+        admission.start(site.now, &start);
+        let is_joining = start.has_no_history && !start.is_new;
+        let mut present = BTreeSet::from_iter(dir.addresses.keys().copied());
+        present.retain(|peer| !(is_joining && dir.absent.contains(peer)));
+        let mut keys = NodeKeys::new(&hello, dir.keyring.clone(), present, proofs::seed(boot));
+        if !is_joining {
+            keys.ensure_key(None);
+        }
+        let enables_authentication = |entry: &Entry| matches!(&entry.body, EntryBody::Command(command) if enabling_revision(command).is_some());
+        let knows_protection = site.security.protection == Protection::Certificates
+            || dir.log.entries.iter().any(enables_authentication);
         let placement = PlacementConfig {
             id,
             self_healing: created_cluster,
@@ -227,8 +244,12 @@ impl Server {
             members: None,
             acknowledged: Vec::new(),
             has_seen_leader: false,
+            has_created_key: keys.is_unsaved(),
+            keys,
+            knows_protection,
             inbox: Vec::new(),
         });
+        server.store_keys();
         for (peer, url) in server.dir.addresses.clone() {
             server.add_peer(peer, &url);
         }
@@ -336,6 +357,10 @@ impl Server {
         self.run_node(site);
         while self.run_replica(site) {}
         self.has_seen_leader |= self.view().leader().is_some();
+        if self.leads() {
+            self.keys.ensure_key(self.members.as_ref());
+            self.store_keys();
+        }
         self.look_for_peers(site);
     }
 

@@ -1,0 +1,226 @@
+//! Clusters whose nodes must prove themselves, and strangers who try to pass for one.
+//!
+//! Every node exchanges keys, as in the server. Some sites also require client certificates from the
+//! start, and some enable authentication at a random moment. The operator then runs `member add` for
+//! each node that asks for it.
+
+use super::Site;
+use super::server::{Caller, Server};
+use crate::runner::CheckError;
+use raftwerk_core::{ClusterId, Time};
+use raftwerk_node::access::Secret;
+use raftwerk_node::admission::node_key::{
+    Exchange, NodeKeys, Proof, Purpose, Response, Situation, Stance, Target,
+};
+use raftwerk_sim::Stream;
+use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Protection {
+    None,
+    Certificates,
+    Authentication,
+}
+
+pub struct Security {
+    pub protection: Protection,
+    /// Whether a stranger listens at each vacant address.
+    has_squatter: bool,
+    /// When a leader was first seen with authentication enabled.
+    enabled_at: Option<Time>,
+    /// The members that were connected to all others at some time.
+    pub established: BTreeSet<NodeId>,
+    /// Stands in for `Settings::member_urls`.
+    pub member_urls: BTreeMap<(ClusterId, NodeId), String>,
+    violation: Option<String>,
+}
+
+impl Security {
+    pub fn new(rng: &mut Stream) -> Security {
+        Security {
+            protection: match rng.below(6) {
+                0 => Protection::Certificates,
+                1 | 2 => Protection::Authentication,
+                _ => Protection::None,
+            },
+            has_squatter: rng.below(4) == 0,
+            enabled_at: None,
+            established: BTreeSet::new(),
+            member_urls: BTreeMap::new(),
+            violation: None,
+        }
+    }
+}
+
+pub fn seed(bits: u64) -> Secret {
+    Secret(std::array::from_fn(|index| bits.to_le_bytes()[index % 8]))
+}
+
+/// What the two ends of a new connection have proved.
+#[derive(Clone, Copy)]
+pub struct Proofs {
+    pub dialer: Proof,
+    pub is_acceptor_proven: bool,
+}
+
+impl Server {
+    pub fn is_protected(&self) -> bool {
+        self.knows_protection || self.settings().access.enabled
+    }
+
+    fn situation(&self, now: Time) -> Situation {
+        Situation {
+            now,
+            is_protected: self.is_protected(),
+            trusts_network: false,
+            has_leader: self.view().leader().is_some(),
+            has_seen_leader: self.has_seen_leader,
+        }
+    }
+
+    pub fn stance(&self, now: Time) -> Stance {
+        self.keys.stance(self.situation(now))
+    }
+
+    pub fn believes_unproven(&self, now: Time) -> bool {
+        self.keys.believes_unproven(self.situation(now))
+    }
+
+    pub fn may_be_wiped(&self, now: Time) -> bool {
+        self.keys.may_be_wiped(self.situation(now))
+    }
+
+    pub fn store_keys(&mut self) {
+        if let Some(keyring) = self.keys.take_unsaved() {
+            self.keys.on_stored(&keyring);
+            self.dir.keyring = Some(keyring);
+        }
+    }
+
+    /// Runs an exchange with `acceptor` up to the response. A probe has no `dialed`.
+    fn respond(
+        &mut self,
+        now: Time,
+        acceptor: (&mut NodeKeys, Situation),
+        dialed: Option<(NodeId, &PeerUrl)>,
+    ) -> (Exchange, Response, bool) {
+        let (acceptor, situation) = acceptor;
+        let exchange = acceptor.challenge(situation, self.keys.open(Purpose::Link), &[]);
+        let members = self.members.clone();
+        let target = dialed.map(|(node, url)| Target {
+            node,
+            is_known_address: self.links.known_url(node) == Some(url),
+            members: members.as_ref(),
+        });
+        if let Some(target) = target {
+            self.keys.adopt(&exchange, target);
+        }
+        self.store_keys();
+        let (response, verified) = self.keys.respond(now, &exchange, target);
+        self.store_keys();
+        (exchange, response, verified.is_some())
+    }
+
+    pub fn exchange_proofs(
+        &mut self,
+        now: Time,
+        acceptor: &mut Server,
+        dialed: Option<(NodeId, &PeerUrl)>,
+    ) -> Proofs {
+        let situation = acceptor.situation(now);
+        let dialed = dialed.filter(|_| acceptor.hello.cluster == self.hello.cluster);
+        let (exchange, response, is_acceptor_proven) =
+            self.respond(now, (&mut acceptor.keys, situation), dialed);
+        let dialer = acceptor.keys.verify(&exchange, response);
+        acceptor.store_keys();
+        Proofs {
+            dialer,
+            is_acceptor_proven,
+        }
+    }
+
+    /// The node has dialed `peer` at an address where no host listens.
+    pub fn meet_squatter(&mut self, site: &mut Site, peer: NodeId, url: &PeerUrl) {
+        // An old image may not know yet that a member has its key.
+        let is_guarded = site.cluster == Some(self.hello.cluster)
+            && site.security.established.contains(&peer)
+            && !site.keeps_images
+            && !site.has_superseded
+            && !site.hosts[self.id.host].is_copy;
+        if !site.security.has_squatter || !is_guarded || site.rng.below(8) > 0 {
+            return;
+        }
+        let hello = PeerHello {
+            node: peer,
+            ..self.hello.clone()
+        };
+        let mut squatter = NodeKeys::new(&hello, None, BTreeSet::new(), seed(site.rng.bits()));
+        squatter.ensure_key(None);
+        if let Some(keyring) = squatter.take_unsaved() {
+            squatter.on_stored(&keyring);
+        }
+        let situation = self.situation(site.now);
+        let (_, response, is_proven) =
+            self.respond(site.now, (&mut squatter, situation), Some((peer, url)));
+        site.counters.add("site.squatters", 1);
+        if is_proven || response.proof.is_some() || response.has_keys() {
+            let host = self.id.host;
+            site.security.violation = Some(format!("host {host} trusts a stranger at {url}"));
+        }
+    }
+}
+
+impl Site {
+    pub(super) fn may_enable_authentication(&self) -> bool {
+        self.security.protection == Protection::Authentication
+            && self.leader().is_some_and(|leader| !leader.is_protected())
+    }
+
+    pub(super) fn enable_authentication(&mut self) {
+        let now = self.now;
+        let has_absent_host = (0..self.size).any(|host| !self.hosts[host].is_responsive());
+        self.counters
+            .add("site.enabled_without_member", has_absent_host.into());
+        let leader = self.leader().map(|leader| leader.id);
+        if let Some(leader) = leader.and_then(|id| self.process(id)) {
+            let mut settings = leader.settings().clone();
+            settings.access.enabled = true;
+            leader.write(now, settings.to_command(), Caller::Nobody);
+        }
+    }
+
+    /// A node that starts after authentication was enabled must never accept a stranger, even if it
+    /// has missed that change.
+    pub(super) fn check_strangers(&mut self, index: usize) -> Result<(), CheckError> {
+        if let Some(violation) = self.security.violation.take() {
+            return Err(format!("NoStranger: {violation}").into());
+        }
+        let Some(server) = self.hosts[index].server() else {
+            return Ok(());
+        };
+        if server.settings().access.enabled {
+            self.security.enabled_at.get_or_insert(self.now);
+        }
+        let is_later = self
+            .security
+            .enabled_at
+            .is_some_and(|at| at < server.started_at);
+        // The manual lists these limits: nobody can tell such a node what it has missed.
+        let is_exempt = self.security.has_squatter
+            || self.keeps_images
+            || self.has_superseded
+            || server.has_created_key;
+        if !is_later || is_exempt {
+            return Ok(());
+        }
+        self.counters
+            .add("site.undecided_steps", (!server.is_protected()).into());
+        match server.stance(self.now).accepts_unproven() {
+            true => Err(format!("NoStranger: host {index} accepts a node without a proof").into()),
+            false => Ok(()),
+        }
+    }
+}
