@@ -41,6 +41,7 @@ mod service;
 #[doc(hidden)]
 pub use http::kv::session;
 
+pub use auth::login::secrets::random_secret;
 pub use http::restore::HEADER_REVISION_LEAD;
 pub use monitor::tasks::report_panics;
 pub use options::{ApiOptions, NodeInfo, PageFn};

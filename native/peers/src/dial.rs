@@ -719,7 +719,8 @@ mod tests {
             }
         });
         let mut silence = Duration::ZERO;
-        let disconnect = run_connection(peers, &link, socket, &mut silence).await;
+        let proof = Outcome::default();
+        let disconnect = run_connection(peers, &link, socket, &proof, &mut silence).await;
         assert_eq!(
             disconnect.reason(),
             "no response within an election timeout"

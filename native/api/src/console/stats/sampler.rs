@@ -81,10 +81,7 @@ impl Sampler {
 pub fn is_client_request(node: &LocalNode, route: Route, request: &Request<Body>) -> bool {
     route.policy().charts == Charts::Timed
         && !request.headers().contains_key(HEADER_FORWARDED)
-        && !matches!(
-            node_selection::target(node, route, request),
-            Ok(Some(_))
-        )
+        && !matches!(node_selection::target(node, route, request), Ok(Some(_)))
 }
 
 impl Sampler {

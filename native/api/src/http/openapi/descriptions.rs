@@ -49,7 +49,7 @@ fields.
 - **Selecting a range.** Cluster-wide routes reject `Raftwerk-Range`, except that routes under
   `/v1/cluster/` accept `main`. Probes and `GET /v1/cluster` accept any range.
 - **Selecting a node.** `?node=3` directs a request to node 3. Other nodes forward single-key
-  requests and reject the rest with `wrong_node`. `raftwerk play` forwards all of them, but rejects
+  requests and backups, and reject the rest with `wrong_node`. `raftwerk play` forwards all of them, but rejects
   the parameter for `/v1/chaos` and `/v1/past`.
 - **Host names.** Browsers must use an IP address, `localhost`, a member's host name or a name in
   `--allowed-hosts`. On loopback listeners this applies to all clients. Cross-origin writes are
