@@ -239,7 +239,9 @@ impl Peers {
         if let Some(target) = target.filter(|_| is_peer_route) {
             self.proofs.keys.lock().adopt(&exchange, target);
         }
-        if self.proofs.keys.lock().has_unused_keys() {
+        // A slow disk must not delay a connection that works without a proof.
+        let has_unused_keys = self.proofs.keys.lock().has_unused_keys();
+        if has_unused_keys && !self.stance().accepts_unproven() {
             let _ = self.save_keys_in_background().await;
         }
         let (response, verified) = self

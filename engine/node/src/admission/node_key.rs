@@ -432,7 +432,10 @@ impl NodeKeys {
 
     fn on_proven(&mut self, peer: NodeId) {
         self.findings.remove(&peer);
-        self.is_unsaved |= self.keyring.holders.add([[peer.0, peer.0]]);
+        self.is_unsaved |= self
+            .keyring
+            .holders
+            .add([peer, self.node].map(|NodeId(id)| [id, id]));
     }
 
     /// At the acceptor: ends an exchange.
