@@ -66,14 +66,13 @@ pub(super) async fn run(peers: Arc<Peers>) {
 /// Dials new members at the URL with which they were added. They cannot announce an address before
 /// they have a key, and a stranger's status must not decide where that key goes.
 fn add_new_members(peers: &Arc<Peers>, unreachable: &BTreeSet<NodeId>) {
-    if unreachable.is_empty() || peers.stance().accepts_unproven() {
+    if unreachable.is_empty() || peers.requires_tls() || peers.stance().accepts_unproven() {
         return;
     }
     let settings = peers.settings.get();
     for id in unreachable {
         let url = settings.member_urls.get(id);
-        if let Some(mut url) = url.and_then(|url| PeerUrl::parse(url).ok()) {
-            url.tls |= peers.requires_tls();
+        if let Some(url) = url.and_then(|url| PeerUrl::parse(url).ok()) {
             // At the peer limit, a later round tries again.
             let _ = peers.add_peer(*id, &url);
         }

@@ -181,7 +181,8 @@ async fn open(
 }
 
 /// Sends queued requests and receives responses concurrently. When the connection ends, fails every
-/// request that has no response. See [`LINGER`] for `linger`.
+/// request that has no response. See [`LINGER`] for `linger`. `may_send` turns false once an unproven
+/// peer needs a proof.
 async fn exchange(
     socket: impl AsyncRead + AsyncWrite,
     queue: &mut mpsc::UnboundedReceiver<Queued>,
@@ -213,6 +214,12 @@ async fn exchange(
             yield_now().await;
             batch.extend(from_fn(|| queue.try_recv().ok()).take(FORWARDED_BATCH - batch.len()));
             if !may_send() {
+                // Later requests must open another connection, and not wait for this one to end.
+                queue.close();
+                batch.extend(from_fn(|| queue.try_recv().ok()));
+                for (_, waiter) in batch.drain(..) {
+                    waiter.not_sent("it must prove that it is a node");
+                }
                 break;
             }
             let bytes = encode(batch.drain(..).filter_map(|(request, waiter)| {
