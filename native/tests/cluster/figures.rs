@@ -142,17 +142,11 @@ async fn lists_are_bounded_and_root_only() {
             .with_headers(headers)
             .get("/v1/figures");
         assert_eq!(response.await.status, status);
-        // Nodes collect each other's metrics from this route. Without TLS it is open to anyone, so
-        // it must not reveal key names such as `alive/0`.
+        // Only nodes may use the route from which they collect each other's metrics.
         let response = cluster
             .client(leader)
             .with_headers(headers)
             .get("/v1/cluster/figures");
-        let body = response.await.body;
-        let text = String::from_utf8_lossy(&body);
-        assert!(
-            text.contains("samples") && !text.contains("alive/"),
-            "{text}"
-        );
+        assert_eq!(response.await.status, 403);
     }
 }

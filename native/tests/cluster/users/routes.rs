@@ -7,7 +7,7 @@ use raftwerk_api::etcd::proto::{v3electionpb as election, v3lockpb as lock};
 /// What a request requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Needs {
-    /// Nothing, or only the certificate of a node. Without TLS, that includes the routes between nodes.
+    /// Nothing, or only the certificate or key of a node.
     Nothing,
     /// Like `Permission`, but the node decides from the permissions that it has applied, however
     /// old they are. These requests inspect or control the node, and must work while it is
