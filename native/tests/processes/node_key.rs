@@ -99,7 +99,10 @@ async fn client_cannot_act_as_a_node() {
 async fn enabling_authentication_ends_connections_without_a_proof() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader().await;
-    let mut link = cluster.client(1).websocket("/v1/peer").await;
+    let old_node = cluster
+        .client(1)
+        .with_headers(&[("raftwerk-version", "0.11.0")]);
+    let mut link = old_node.websocket("/v1/peer").await;
     let hello = PeerHello {
         cluster: ClusterId(u128::from_str_radix(&cluster.cluster, 16).unwrap()),
         node: NodeId(9),
@@ -247,7 +250,7 @@ async fn key_is_replaced_and_the_cluster_is_recovered() {
         .into_iter()
         .for_each(|node| cluster.kill(node));
 
-    cluster.expect_cli("recover --data node-3 --yes", SUCCESS);
+    cluster.expect_cli("recover node-3 --yes", SUCCESS);
     let _first = cluster.launch(3, "node --data node-3 --listen @3");
     let _second = cluster.launch(1, "node --data new --listen @1 --join @3");
     cluster.expect_log(1, "root must run");
