@@ -277,7 +277,7 @@ mod tests {
             options
                 .exposure_warning(AUTH_ENABLED)
                 .unwrap()
-                .contains("impersonate a node")
+                .contains("read passwords and data in transit")
         );
         options.listen_tls = true;
         assert!(
