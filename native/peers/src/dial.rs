@@ -375,7 +375,7 @@ async fn exchange_handshakes(
                 {
                     Disconnect::WrongAddress(reason)
                 }
-                // A stranger must not make this node stop.
+                // An impostor must not make this node stop.
                 Disconnect::RejectedByPeer(_, reason)
                     if !proof.is_proven && !peers.believes_unproven() =>
                 {

@@ -64,7 +64,7 @@ pub(super) async fn run(peers: Arc<Peers>) {
 }
 
 /// Dials new members at the URL with which they were added. They cannot announce an address before
-/// they have a key, and a stranger's status must not decide where that key goes.
+/// they have a key, and an impostor's status must not decide where that key goes.
 fn add_new_members(peers: &Arc<Peers>, unreachable: &BTreeSet<NodeId>) {
     if unreachable.is_empty() || peers.requires_tls() || peers.stance().accepts_unproven() {
         return;

@@ -294,7 +294,7 @@ impl Peers {
     /// Adds the proof to a request that is forwarded or relayed to `node`.
     ///
     /// # Errors
-    /// The request must not be sent. A stranger may have the address, and would get its credentials.
+    /// The request must not be sent. An impostor may have the address, and would get its credentials.
     pub fn prove_request(&self, node: NodeId, request: &mut HeaderMap) -> Result<(), Unproven> {
         let link = self.links.find(node);
         if let Some(verified) = link.as_ref().and_then(|link| *link.verified.lock()) {

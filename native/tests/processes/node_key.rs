@@ -204,7 +204,7 @@ async fn replaced_disk_learns_of_its_loss_and_a_new_node_needs_root() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn stranger_at_a_dead_members_address_gets_nothing() {
+async fn impostor_at_a_dead_members_address_gets_nothing() {
     let mut cluster = three_nodes(&[]).await;
     protect(&cluster, SUCCESS);
     expect_service(&cluster, "hunter2");

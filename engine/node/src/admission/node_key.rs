@@ -14,7 +14,7 @@
 //! ```
 //!
 //! Each HMAC covers both nonces, both node IDs, the cluster, the sender's role and the dialer's
-//! introduction. So none can be replayed or reflected. A stranger at a dead member's address gets no
+//! introduction. So none can be replayed or reflected. An impostor at a dead member's address gets no
 //! HMAC at all. If it relays the exchange to a live member, the dialer sees another ID than it has
 //! dialed, and vouches only for its introduction ([`Proof::Introduction`]).
 //!
@@ -29,7 +29,7 @@
 //! 2. Anyone can send an offer, so node 4 only keeps it in memory. It adopts the keys once a member
 //!    that *it* has dialed proves to have them. It stores them before it uses them.
 //! 3. Node 4 proves itself, and becomes a *holder*. Nodes tell each other the holders, and never make
-//!    an offer to one. From then on, node 4's address is worth nothing to a stranger.
+//!    an offer to one. From then on, node 4's address is worth nothing to an impostor.
 //!
 //! A caller that can only open connections thus neither gets a key nor plants one.
 //!
@@ -93,7 +93,7 @@ pub enum Stance {
     /// Accepts it, because any client may do everything too.
     Open,
     /// Accepts no new connection. The node has no leader, so it may have missed that authentication
-    /// was enabled, and a stranger could give it a forged log. A member can end this by responding
+    /// was enabled, and an impostor could give it a forged log. A member can end this by responding
     /// as an open node without a shared key.
     Undecided,
     /// Accepts it and warns, because of `--trusted-network` or because a member runs 0.11.0.
@@ -115,7 +115,7 @@ impl Stance {
 pub struct Target<'a> {
     /// The peer.
     pub node: NodeId,
-    /// The address is [`PeerAddress::known`](super::PeerAddress::known). A stranger can suggest others.
+    /// The address is [`PeerAddress::known`](super::PeerAddress::known). An impostor can suggest others.
     pub is_known_address: bool,
     /// The newest committed members, if the dialer has seen any in this run.
     pub members: Option<&'a BTreeSet<NodeId>>,
@@ -340,7 +340,7 @@ impl NodeKeys {
 
     /// At the dialer: adopts the offer that the challenge confirms, if any. Store it, then respond.
     pub fn adopt(&mut self, exchange: &Exchange, target: Target) {
-        // A node that has joined may have got its keys from a stranger, so nobody merges them.
+        // A node that has joined may have got its keys from an impostor, so nobody merges them.
         let may_adopt =
             self.keyring.keys.is_empty() || self.keyring.partners.contains(&target.node);
         if !may_adopt || !self.is_first_contact(target) || exchange.challenge.node != target.node {

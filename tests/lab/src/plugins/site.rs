@@ -13,7 +13,7 @@
 //! | `names`      | host names, and the cache of their lookups                |
 //! | `server`     | the event loop of a running node                          |
 //! | `links`      | connections and handshakes                                |
-//! | `proofs`     | node keys, authentication and strangers                   |
+//! | `proofs`     | node keys, authentication and impostors                   |
 //! | `operations` | what the operator does                                    |
 //! | `neighbors`  | legitimate second clusters, restores and recoveries       |
 //! | `rollback`   | old disk images                                           |

@@ -170,7 +170,7 @@ pub struct Assignment {
     pub initial_members: Vec<NodeId>,
     /// The URLs of other members.
     pub urls: Vec<(NodeId, String)>,
-    /// The members that were disconnected. A stranger may have their addresses, so the node takes no
+    /// The members that were disconnected. An impostor may have their addresses, so the node takes no
     /// [key](crate::admission::node_key) from there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<NodeId>,

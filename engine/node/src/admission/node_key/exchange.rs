@@ -78,7 +78,7 @@ pub enum Proof {
     /// Nothing.
     None,
     /// A node of this cluster wrote the introduction. It did not mean to reach this node, so a
-    /// stranger may be relaying the connection.
+    /// impostor may be relaying the connection.
     Introduction,
     /// A node of this cluster has opened the connection to this one.
     Connection,

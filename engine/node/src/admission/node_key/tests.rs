@@ -1,3 +1,5 @@
+//! Runs exchanges between nodes, and between nodes and impostors.
+
 use super::*;
 use raftwerk_core::ClusterId;
 
@@ -133,15 +135,15 @@ fn request_proof_ends_with_the_run_of_its_receiver() {
 }
 
 #[test]
-fn stranger_at_a_dead_members_address_gets_and_plants_nothing() {
+fn impostor_at_a_dead_members_address_gets_and_plants_nothing() {
     let (mut first, _) = pair();
     // Node 3 has never met node 2.
     let mut third = start(3, 3, None);
     introduce(&mut first, &mut third);
     for node in [&mut first, &mut third] {
-        let mut stranger = creator(2, 9);
-        assert_eq!(dial(&mut stranger, node), Proof::None);
-        let (_, response) = begin(node, &mut stranger, target(NodeId(2)));
+        let mut impostor = creator(2, 9);
+        assert_eq!(dial(&mut impostor, node), Proof::None);
+        let (_, response) = begin(node, &mut impostor, target(NodeId(2)));
         assert!(response.proof.is_none() && !response.has_keys());
         assert_eq!(node.keyring.keys.len(), 1);
         node.on_old_release(Time(0), target(NodeId(2)));
@@ -238,7 +240,7 @@ fn old_release_keeps_the_cluster_open_only_while_it_runs() {
 }
 
 #[test]
-fn only_a_node_that_may_have_been_wiped_believes_strangers() {
+fn only_a_node_that_may_have_been_wiped_believes_impostors() {
     let node = creator(1, 1);
     assert!(node.believes_unproven(PROTECTED));
     assert!(!restart(&node, 2).believes_unproven(PROTECTED));

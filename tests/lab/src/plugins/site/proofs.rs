@@ -1,4 +1,4 @@
-//! Clusters whose nodes must prove themselves, and strangers who try to pass for one.
+//! Clusters whose nodes must prove themselves, and impostors who try to pass for one.
 //!
 //! Every node exchanges keys, as in the server. Some sites also require client certificates from the
 //! start, and some enable authentication at a random moment. The operator then runs `member add` for
@@ -27,7 +27,7 @@ pub enum Protection {
 
 pub struct Security {
     pub protection: Protection,
-    /// Whether a stranger listens at each vacant address.
+    /// Whether an impostor listens at each vacant address.
     has_squatter: bool,
     /// When a leader was first seen with authentication enabled.
     enabled_at: Option<Time>,
@@ -168,7 +168,7 @@ impl Server {
         site.counters.add("site.squatters", 1);
         if is_proven || response.proof.is_some() || response.has_keys() {
             let host = self.id.host;
-            site.security.violation = Some(format!("host {host} trusts a stranger at {url}"));
+            site.security.violation = Some(format!("host {host} trusts an impostor at {url}"));
         }
     }
 }
@@ -192,11 +192,11 @@ impl Site {
         }
     }
 
-    /// A node that starts after authentication was enabled must never accept a stranger, even if it
+    /// A node that starts after authentication was enabled must never accept an impostor, even if it
     /// has missed that change.
-    pub(super) fn check_strangers(&mut self, index: usize) -> Result<(), CheckError> {
+    pub(super) fn check_impostors(&mut self, index: usize) -> Result<(), CheckError> {
         if let Some(violation) = self.security.violation.take() {
-            return Err(format!("NoStranger: {violation}").into());
+            return Err(format!("NoImpostor: {violation}").into());
         }
         let Some(server) = self.hosts[index].server() else {
             return Ok(());
@@ -219,7 +219,7 @@ impl Site {
         self.counters
             .add("site.undecided_steps", (!server.is_protected()).into());
         match server.stance(self.now).accepts_unproven() {
-            true => Err(format!("NoStranger: host {index} accepts a node without a proof").into()),
+            true => Err(format!("NoImpostor: host {index} accepts a node without a proof").into()),
             false => Ok(()),
         }
     }

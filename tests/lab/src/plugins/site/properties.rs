@@ -7,7 +7,7 @@
 //! | `GetsBackIn`      | Each running host becomes a member, or says what to do. No original yields.  |
 //! | `LeftAlone`       | A legitimate second cluster is neither stopped, joined nor changed.          |
 //! | `Reported`        | Both sides of a doubtful meeting report it.                                  |
-//! | `NoStranger`      | A stranger gets no key, and no protected cluster's node accepts one.         |
+//! | `NoImpostor`      | An impostor gets no key, and no protected cluster's node accepts one.         |
 //! | `OneCluster`      | Nodes with `--expect` create one cluster.                                    |
 //! | `EachIdOnce`      | No ID is assigned twice, and a removed member never returns.                 |
 //! | `NoVoteAfterLoss` | Only the first disk with an ID votes under that ID.                          |
@@ -48,7 +48,7 @@ impl Site {
         let is_first_cluster = *self.cluster.get_or_insert(cluster) == cluster;
         if is_first_cluster {
             self.check_id(index)?;
-            self.check_strangers(index)?;
+            self.check_impostors(index)?;
             self.check_new_leader(index)?;
             self.check_not_halted(index)?;
         } else if self.mode == Mode::Expect {
