@@ -69,9 +69,9 @@ use std::sync::atomic::AtomicU64;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// The default of `--etcd-version`. Kubernetes asks for the progress of watches from 3.5.13 on,
-/// and kubeadm refuses an external etcd before 3.5.24.
-const VERSION: &str = "3.5.24";
+/// The default of `--etcd-version`. kubeadm, and Go's client with `RejectOldCluster`, refuse a
+/// version that is too old. Before raising it, check which features clients select by version.
+const VERSION: &str = "3.7.0";
 
 /// State shared by all etcd API calls.
 pub(super) struct Etcd {

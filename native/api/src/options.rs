@@ -49,7 +49,7 @@ pub struct ApiOptions {
     /// Node name in the etcd member list.
     #[arg(long, value_name = "NAME", overrides_with = "name")]
     pub name: Option<String>,
-    /// Version reported to etcd clients [default: 3.5.24].
+    /// Version reported to etcd clients [default: 3.7.0].
     #[arg(long, value_name = "VERSION", value_parser = version)]
     pub etcd_version: Option<String>,
     /// Assign --etcd-listen ports to ranges, such as 2380=users [default: main].
@@ -150,7 +150,7 @@ pub struct NodeInfo {
 
 /// The value of `--etcd-version` is malformed.
 #[derive(Debug, thiserror::Error)]
-#[error("expected three numbers, such as 3.5.24")]
+#[error("expected three numbers, such as 3.7.0")]
 struct InvalidVersion;
 
 /// Parses `MAJOR.MINOR.PATCH`. Clients such as Patroni fail on any other form.

@@ -50,6 +50,25 @@ async fn one_connection_carries_many_watches() {
     assert!(started.unwrap().ends_with(&format!(" {}", open.len())));
 }
 
+/// kubeadm reads the version from `/version`, and Go's client from `Status`.
+#[tokio::test]
+async fn version_is_3_7_unless_overridden() {
+    for (flags, server, major_minor) in [
+        (&[][..], "3.7.0", "3.7.0"),
+        (&["--etcd-version=3.5.24"], "3.5.24", "3.5.0"),
+    ] {
+        let cluster = Cluster::start(1, flags);
+        cluster.leader_of(&[1]).await;
+        let response = cluster.client(1).get("/version").await;
+        let version: Value = serde_json::from_slice(&response.body).unwrap();
+        let expected = json!({"etcdserver": server, "etcdcluster": major_minor});
+        assert_eq!(version, expected);
+        let response = cluster.client(1).post("/v3/maintenance/status", "{}").await;
+        let status: Value = serde_json::from_slice(&response.body).unwrap();
+        assert_eq!(status["version"], server);
+    }
+}
+
 #[tokio::test]
 async fn maintenance_responses_have_the_fields_of_etcd_3_6() {
     let cluster = Cluster::start(1, &["--quota-bytes=50000000"]);
