@@ -127,16 +127,18 @@ fn last_stage(dockerfile: &str) -> Result<String> {
     Ok(dockerfile[start..].replace("--from=build ", ""))
 }
 
-#[cfg(unix)]
 pub fn set_mode(path: &Path, mode: u32) -> Result<()> {
-    use std::os::unix::fs::PermissionsExt;
-    Ok(fs::set_permissions(path, fs::Permissions::from_mode(mode))?)
-}
-
-/// Other systems have no file modes, and Docker assigns default ones.
-#[cfg(not(unix))]
-pub fn set_mode(_: &Path, _: u32) -> Result<()> {
-    Ok(())
+    cfg_select! {
+        unix => {
+            use std::os::unix::fs::PermissionsExt;
+            Ok(fs::set_permissions(path, fs::Permissions::from_mode(mode))?)
+        }
+        // Other systems have no file modes, and Docker assigns default ones.
+        _ => {
+            let _ = (path, mode);
+            Ok(())
+        }
+    }
 }
 
 #[cfg(test)]

@@ -135,16 +135,19 @@ fn serve_forever() -> ! {
 
 /// Replaces this process, so that Ctrl-C and other signals reach the server itself. The server takes the
 /// listener from its standard input. Returns only if that fails.
-#[cfg(unix)]
-fn exec_server(mut command: Command, listener: TcpListener) -> Error {
-    use std::os::unix::process::CommandExt;
-    let err = command.stdin(std::os::fd::OwnedFd::from(listener)).exec();
-    anyhow!("cannot start {}: {err}", command.get_program().display())
-}
-
-#[cfg(not(unix))]
-fn exec_server(_: Command, _: TcpListener) -> Error {
-    anyhow!(BuildStatus::Unsupported.message())
+fn exec_server(command: Command, listener: TcpListener) -> Error {
+    cfg_select! {
+        unix => {
+            use std::os::unix::process::CommandExt;
+            let mut command = command;
+            let err = command.stdin(std::os::fd::OwnedFd::from(listener)).exec();
+            anyhow!("cannot start {}: {err}", command.get_program().display())
+        }
+        _ => {
+            drop((command, listener));
+            anyhow!(BuildStatus::Unsupported.message())
+        }
+    }
 }
 
 /// Prints to standard error, like cargo. Standard output is reserved for the server.

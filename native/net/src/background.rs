@@ -190,19 +190,18 @@ fn poll_connection(connection: &mut Connection, context: &mut Context<'_>) -> Po
 
 /// Returns a hook that lowers a new thread's priority. If that is not permitted, priorities stay
 /// equal.
-#[cfg(target_os = "linux")]
 fn lower_priority() -> impl Fn() {
-    use rustix::process::{getpriority_process, setpriority_process};
-    let niceness =
-        getpriority_process(None).map(|current| current + crate::limits::BACKGROUND_NICENESS);
-    // On Linux, `None` stands for the calling thread only.
-    move || _ = niceness.and_then(|niceness| setpriority_process(None, niceness))
-}
-
-/// On other systems, `setpriority` would affect the whole process.
-#[cfg(not(target_os = "linux"))]
-fn lower_priority() -> impl Fn() {
-    || {}
+    cfg_select! {
+        target_os = "linux" => {
+            use crate::limits::BACKGROUND_NICENESS;
+            use rustix::process::{getpriority_process, setpriority_process};
+            let niceness = getpriority_process(None).map(|current| current + BACKGROUND_NICENESS);
+            // On Linux, `None` stands for the calling thread only.
+            move || _ = niceness.and_then(|niceness| setpriority_process(None, niceness))
+        }
+        // On other systems, `setpriority` would affect the whole process.
+        _ => || {},
+    }
 }
 
 #[cfg(test)]

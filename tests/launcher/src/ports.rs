@@ -57,15 +57,16 @@ impl Port {
 /// Frees the TCP port at once, by shutting the socket down. Closing it is not enough: if another
 /// thread is spawning a process, that process holds a copy of the socket until it calls `exec`, and
 /// the server could not bind the port until then.
-#[cfg(target_os = "linux")]
 fn stop_listening(listener: TcpListener) {
-    let socket = std::net::TcpStream::from(std::os::fd::OwnedFd::from(listener));
-    let _ = socket.shutdown(std::net::Shutdown::Both);
+    cfg_select! {
+        target_os = "linux" => {
+            let socket = std::net::TcpStream::from(std::os::fd::OwnedFd::from(listener));
+            let _ = socket.shutdown(std::net::Shutdown::Both);
+        }
+        // Other systems cannot shut down a listening socket, so it is only closed.
+        _ => drop(listener),
+    }
 }
-
-/// Other systems cannot shut down a listening socket, so it is only closed.
-#[cfg(not(target_os = "linux"))]
-fn stop_listening(_: TcpListener) {}
 
 /// Reserves a port until this process exits. The candidates are 40 apart, because `raftwerk play`
 /// runs its nodes on ports just above the one that it is given.

@@ -117,20 +117,22 @@ fn is_unsupported(error: &io::Error) -> bool {
     matches!(error.kind(), InvalidInput | Unsupported)
 }
 
-#[cfg(target_os = "linux")]
 fn bypass_cache(file: &File, enabled: bool) -> io::Result<()> {
-    use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
-    let mut flags = fcntl_getfl(file)?;
-    flags.set(OFlags::DIRECT, enabled);
-    Ok(fcntl_setfl(file, flags)?)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn bypass_cache(_: &File, enabled: bool) -> io::Result<()> {
-    if enabled {
-        return Err(io::ErrorKind::Unsupported.into());
+    cfg_select! {
+        target_os = "linux" => {
+            use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+            let mut flags = fcntl_getfl(file)?;
+            flags.set(OFlags::DIRECT, enabled);
+            Ok(fcntl_setfl(file, flags)?)
+        }
+        _ => {
+            let _ = file;
+            if enabled {
+                return Err(io::ErrorKind::Unsupported.into());
+            }
+            Ok(())
+        }
     }
-    Ok(())
 }
 
 #[cfg(test)]
