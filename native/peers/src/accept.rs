@@ -130,6 +130,7 @@ async fn accept(
         if needs_proof && proof != Proof::None {
             introduction::handle(peers, theirs);
         }
+        introduction::handle_invitation(peers, theirs, proof);
         if theirs.is_probe {
             if !theirs.knew_member {
                 let _ = timeout(PROBE_HOLD, socket.recv()).await;

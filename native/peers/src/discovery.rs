@@ -134,7 +134,10 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTree
         match peers.links.find(id) {
             Some(link) => link.add_candidate(&url),
             // Ignore the error if the peer limit is reached. A later round tries again.
-            None => drop(peers.add_peer(id, &url)),
+            None if peers.requires_tls() || peers.stance().accepts_reported_address() => {
+                drop(peers.add_peer(id, &url));
+            }
+            None => {}
         }
     }
 }

@@ -13,7 +13,7 @@ use raftwerk_channels::node::NodeInput;
 use raftwerk_core::Index;
 use raftwerk_net::client::ClientError;
 use raftwerk_net::client::connect::ConnectTimeouts;
-use raftwerk_node::admission::node_key::Purpose;
+use raftwerk_node::admission::node_key::{Proof, Purpose};
 use raftwerk_node::admission::{Dialer, Introduction, Meeting, PROBE_INTERVAL, Side};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -122,7 +122,12 @@ pub(crate) fn handle(peers: &Peers, theirs: &Introduction) {
             peers,
             NodeInput::DataLossReported(theirs.node, theirs.leads),
         );
-    } else if theirs.invites(&peers.hello) {
+    }
+}
+
+/// Remembers where a probe says that this node's cluster is.
+pub(crate) fn handle_invitation(peers: &Peers, theirs: &Introduction, proof: Proof) {
+    if theirs.invites(&peers.hello) && peers.stance().accepts_invitation(proof) {
         peers.other_addresses.lock().prober = Some(theirs.url.clone());
     }
 }

@@ -218,7 +218,11 @@ impl Peers {
         let dialed = dialed.filter(|_| introduction::read(response).is_none());
         let target = dialed.map(|(node, url)| Target {
             node,
-            is_known_address: self.links.url(node).as_ref() == Some(url),
+            url,
+            is_trusted_address: self
+                .links
+                .find(node)
+                .is_some_and(|link| link.address().is_trusted(url)),
             members: members.as_ref(),
         });
         // Other upgrades do not reveal which cluster has responded.
@@ -244,11 +248,11 @@ impl Peers {
         if has_unused_keys && !self.stance().accepts_unproven() {
             let _ = self.save_keys_in_background().await;
         }
-        let (response, verified) = self
-            .proofs
-            .keys
-            .lock()
-            .respond(clock::now(), &exchange, target);
+        let (response, verified) =
+            self.proofs
+                .keys
+                .lock()
+                .respond(self.situation(), &exchange, target);
         drop(self.save_keys_in_background());
         Outcome {
             response: Some(response),

@@ -85,8 +85,10 @@ pub struct PeerAddress {
     pub known: PeerUrl,
     /// Other addresses that may work; the next one to try comes first.
     candidates: VecDeque<PeerUrl>,
-    /// The URL in the peer's last handshake, if it has a host name.
-    advertised_name: Option<PeerUrl>,
+    /// The URL in the peer's last handshake.
+    advertised: Option<PeerUrl>,
+    /// The address that worked in the previous run, until the peer is reached in this one.
+    previous: Option<PeerUrl>,
     /// `known` is an IP address that was learned in this run, and not configured.
     is_learned_ip: bool,
 }
@@ -95,25 +97,38 @@ impl PeerAddress {
     /// Starts from the configured address, and one that a previous run learned.
     #[must_use]
     pub fn new(known: PeerUrl, learned: Option<PeerUrl>) -> PeerAddress {
-        let candidates = learned.into_iter().filter(|url| *url != known).collect();
+        let previous = learned.filter(|url| *url != known);
         PeerAddress {
             known,
-            candidates,
-            advertised_name: None,
+            candidates: previous.iter().cloned().collect(),
+            advertised: None,
+            previous,
             is_learned_ip: false,
         }
+    }
+
+    /// Whether `url` comes from the operator or from a connection with the peer. Any other candidate
+    /// comes from a status, which an impostor may have written.
+    #[must_use]
+    pub fn is_trusted(&self, url: &PeerUrl) -> bool {
+        let mut learned = self.advertised.iter().chain(&self.previous);
+        *url == self.known || learned.any(|learned| learned == url)
+    }
+
+    fn advertised_name(&self) -> Option<&PeerUrl> {
+        self.advertised.as_ref().filter(|url| url.has_host_name())
     }
 
     /// The address to show and to store.
     #[must_use]
     pub fn published(&self) -> &PeerUrl {
-        let name = self.advertised_name.as_ref();
+        let name = self.advertised_name();
         name.filter(|_| self.is_learned_ip).unwrap_or(&self.known)
     }
 
     /// Records the address that the peer advertises. Returns whether it is a new candidate.
     pub fn set_advertised(&mut self, url: &PeerUrl) -> bool {
-        self.advertised_name = url.has_host_name().then(|| url.clone());
+        self.advertised = Some(url.clone());
         if *url == self.known {
             // The peer confirms the known address, so the candidates are outdated.
             self.candidates.clear();
@@ -146,13 +161,14 @@ impl PeerAddress {
 
     /// Records the address that worked. Returns whether the peer has moved.
     pub fn mark_reached(&mut self, url: &PeerUrl) -> bool {
+        self.previous = None;
         let moved = *url != self.known;
         if moved {
             let before = std::mem::replace(&mut self.known, url.clone());
             // Keep the old address, in case the peer moves back.
             self.candidates = VecDeque::from([before]);
             self.is_learned_ip = !url.has_host_name();
-            if let Some(name) = self.advertised_name.clone() {
+            if let Some(name) = self.advertised_name().cloned() {
                 self.add_candidate(&name);
             }
         }
@@ -235,6 +251,19 @@ mod tests {
         configured.set_advertised(&name);
         configured.mark_reached(&ips[0]);
         assert_eq!(configured.published(), &ips[0]);
+    }
+
+    #[test]
+    fn reported_candidates_are_not_trusted() {
+        let mut address = PeerAddress::new(url(1), Some(url(2)));
+        let trusted = |address: &PeerAddress| {
+            Vec::from_iter((1..=4).filter(|port| address.is_trusted(&url(*port))))
+        };
+        address.add_candidate(&url(3));
+        address.set_advertised(&url(4));
+        assert_eq!(trusted(&address), [1, 2, 4]);
+        address.mark_reached(&url(4));
+        assert_eq!(trusted(&address), [4]);
     }
 
     /// However many candidates there are, every second attempt uses the known address.

@@ -13,10 +13,11 @@
 //!   |-- Response:  an HMAC under one of those, if it has that key -->|  the first frame
 //! ```
 //!
-//! Each HMAC covers both nonces, both node IDs, the cluster, the sender's role and the dialer's
-//! introduction. So none can be replayed or reflected. An impostor at a dead member's address gets no
-//! HMAC at all. If it relays the exchange to a live member, the dialer sees another ID than it has
-//! dialed, and vouches only for its introduction ([`Proof::Introduction`]).
+//! Each HMAC covers both nonces, both node IDs, the cluster, the sender's role, the acceptor's URL and
+//! the dialer's introduction. So none can be replayed or reflected. An impostor at a dead member's
+//! address gets no HMAC at all. If it relays the exchange to a live member, the dialer sees another ID
+//! than it has dialed, and vouches only for its introduction ([`Proof::Introduction`]). It does the
+//! same if the impostor has reported that the live member moved, because the URLs then differ.
 //!
 //! A request that shares a connection with others carries [`Verified::request_proof`] instead. That
 //! is valid only for one run of its receiver, and opens no connection.
@@ -49,12 +50,14 @@ mod tests;
 pub use exchange::{Challenge, Exchange, Opening, Proof, Purpose, Response, Tag};
 pub use keyring::Keyring;
 
+use super::is_same_address;
 use crate::access::Secret;
 use exchange::{Role, is_signed, sign};
 use raftwerk_core::{Span, Time};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -108,6 +111,20 @@ impl Stance {
     pub fn accepts_unproven(self) -> bool {
         matches!(self, Stance::Open | Stance::Tolerant)
     }
+
+    /// Whether the first address of a member may come from another node's status. That address is
+    /// [trusted](super::PeerAddress::is_trusted), but a status carries no proof.
+    #[must_use]
+    pub fn accepts_reported_address(self) -> bool {
+        self != Stance::Strict
+    }
+
+    /// Whether a node may look for members at the address in a probe. Otherwise any caller could have
+    /// itself dialed, and end [`Stance::Undecided`].
+    #[must_use]
+    pub fn accepts_invitation(self, proof: Proof) -> bool {
+        proof != Proof::None || self.accepts_unproven()
+    }
 }
 
 /// Whom a node has dialed.
@@ -115,8 +132,10 @@ impl Stance {
 pub struct Target<'a> {
     /// The peer.
     pub node: NodeId,
-    /// The address is [`PeerAddress::known`](super::PeerAddress::known). An impostor can suggest others.
-    pub is_known_address: bool,
+    /// Where it was dialed.
+    pub url: &'a PeerUrl,
+    /// See [`PeerAddress::is_trusted`](super::PeerAddress::is_trusted).
+    pub is_trusted_address: bool,
     /// The newest committed members, if the dialer has seen any in this run.
     pub members: Option<&'a BTreeSet<NodeId>>,
 }
@@ -144,6 +163,7 @@ enum Finding {
 pub struct NodeKeys {
     node: NodeId,
     boot: u64,
+    url: String,
     keyring: Keyring,
     /// How many of the keys are on disk. A node that forgot a key after its first proof would be
     /// locked out, so only these are used.
@@ -175,6 +195,7 @@ impl NodeKeys {
         NodeKeys {
             node: hello.node,
             boot: hello.boot,
+            url: hello.url.clone(),
             stored_keys: keyring.keys.len(),
             is_unsaved: false,
             has_started_without_key: keyring.keys.is_empty(),
@@ -316,6 +337,7 @@ impl NodeKeys {
             challenge: Challenge {
                 node: self.node,
                 boot: self.boot,
+                url: self.url.clone(),
                 nonce: self.nonce(),
                 stance: self.stance(situation),
                 proofs: Vec::new(),
@@ -333,7 +355,7 @@ impl NodeKeys {
 
     /// Whether the target is trusted for its address alone.
     fn is_first_contact(&self, target: Target) -> bool {
-        target.is_known_address
+        target.is_trusted_address
             && self.is_member(target)
             && !self.keyring.holders.contains(target.node.0)
     }
@@ -358,17 +380,24 @@ impl NodeKeys {
     /// At the dialer: checks the challenge. A probe has no `target`.
     pub fn respond(
         &mut self,
-        now: Time,
+        situation: Situation,
         exchange: &Exchange,
         target: Option<Target>,
     ) -> (Response, Option<Verified>) {
+        let now = situation.now;
         let challenge = &exchange.challenge;
         let cluster = self.keyring.cluster.clone();
         let text = exchange.text(&cluster, Role::Acceptor);
         let is_shared = |key: &Secret| is_signed(key, &text, &challenge.proofs);
         let shared_key = self.keys().iter().find(|key| is_shared(key)).cloned();
         let mut response = Response::default();
-        let Some(target) = target.filter(|target| target.node == challenge.node) else {
+        let is_strict = [self.stance(situation), challenge.stance].contains(&Stance::Strict);
+        let may_be_relayed = |target: &Target| {
+            let is_own_address = is_same_address(&target.url.to_string(), &challenge.url);
+            let is_doubtful = is_strict && !target.is_trusted_address && !is_own_address;
+            target.node != challenge.node || (is_doubtful && shared_key.is_some())
+        };
+        let Some(target) = target.filter(|target| !may_be_relayed(target)) else {
             let text = response.text(exchange, &cluster, Role::Introducer);
             response.proof = shared_key.map(|key| sign(&key, &text));
             return (response, None);

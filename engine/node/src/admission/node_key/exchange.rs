@@ -46,6 +46,8 @@ pub struct Opening {
 pub struct Challenge {
     pub(super) node: NodeId,
     pub(super) boot: u64,
+    /// The URL that it advertises.
+    pub(super) url: String,
     pub(super) nonce: Tag,
     pub(super) stance: Stance,
     pub(super) proofs: Vec<Tag>,
@@ -77,8 +79,8 @@ pub struct Exchange {
 pub enum Proof {
     /// Nothing.
     None,
-    /// A node of this cluster wrote the introduction. It did not mean to reach this node, so a
-    /// impostor may be relaying the connection.
+    /// A node of this cluster wrote the introduction. It did not mean to reach this node at that
+    /// address, so an impostor may be relaying the connection.
     Introduction,
     /// A node of this cluster has opened the connection to this one.
     Connection,
@@ -102,11 +104,12 @@ impl Exchange {
         let Challenge {
             node,
             boot,
+            url,
             nonce,
             stance,
             proofs: _,
         } = &self.challenge;
-        let acceptor = (node, boot, nonce, stance);
+        let acceptor = (node, boot, url, nonce, stance);
         let length = self.introduction.len();
         let mut text = encode(&(role, cluster, self.opening, acceptor, length));
         text.extend(&self.introduction);

@@ -2,6 +2,10 @@
 
 use super::*;
 use raftwerk_core::ClusterId;
+use std::sync::LazyLock;
+
+/// The address that the tests dial. No node advertises it, as with a proxy.
+static URL: LazyLock<PeerUrl> = LazyLock::new(|| PeerUrl::parse("http://proxy:1").unwrap());
 
 const PROTECTED: Situation = Situation {
     now: Time(0),
@@ -25,7 +29,7 @@ fn start(id: u64, boot: u8, stored: Option<Keyring>) -> NodeKeys {
         disk: 1,
         to: NodeId(id),
         initial_members_checksum: 0,
-        url: String::new(),
+        url: format!("http://node:{id}"),
     };
     let peers = (1..=4).map(NodeId).collect();
     NodeKeys::new(&hello, stored, peers, Secret([boot; 32]))
@@ -51,7 +55,8 @@ fn restart(node: &NodeKeys, boot: u8) -> NodeKeys {
 fn target(node: NodeId) -> Target<'static> {
     Target {
         node,
-        is_known_address: true,
+        url: &URL,
+        is_trusted_address: true,
         members: None,
     }
 }
@@ -61,7 +66,7 @@ fn begin(dialer: &mut NodeKeys, acceptor: &mut NodeKeys, target: Target) -> (Exc
     let exchange = acceptor.challenge(PROTECTED, dialer.open(Purpose::Link), b"introduction");
     dialer.adopt(&exchange, target);
     store(dialer);
-    let (response, _) = dialer.respond(Time(0), &exchange, Some(target));
+    let (response, _) = dialer.respond(PROTECTED, &exchange, Some(target));
     (exchange, response)
 }
 
@@ -108,7 +113,7 @@ fn responses_and_challenges_cannot_be_replayed() {
         opening: first.open(Purpose::Link),
         ..old
     };
-    let (response, verified) = first.respond(Time(0), &replayed, Some(target(NodeId(2))));
+    let (response, verified) = first.respond(PROTECTED, &replayed, Some(target(NodeId(2))));
     assert!(verified.is_none() && response.proof.is_none() && !response.has_keys());
 }
 
@@ -127,7 +132,7 @@ fn proof_covers_the_keys_and_the_introduction() {
 fn request_proof_ends_with_the_run_of_its_receiver() {
     let (mut first, mut second) = pair();
     let exchange = second.challenge(PROTECTED, first.open(Purpose::Link), b"");
-    let (_, verified) = first.respond(Time(0), &exchange, Some(target(NodeId(2))));
+    let (_, verified) = first.respond(PROTECTED, &exchange, Some(target(NodeId(2))));
     let proof = verified.unwrap().request_proof;
     assert!(second.verifies_request(proof));
     assert!(!first.verifies_request(proof));
@@ -160,10 +165,47 @@ fn exchange_that_is_relayed_to_another_member_opens_no_connection() {
 }
 
 #[test]
-fn keys_are_offered_only_to_members_at_their_known_address() {
+fn reported_address_counts_only_if_the_member_advertises_it() {
+    let (mut first, mut second) = pair();
+    let advertised = PeerUrl::parse("http://node:2").unwrap();
+    for (url, expected) in [
+        (&*URL, Proof::Introduction),
+        (&advertised, Proof::Connection),
+    ] {
+        let reported = Target {
+            url,
+            is_trusted_address: false,
+            ..target(NodeId(2))
+        };
+        let (exchange, response) = begin(&mut first, &mut second, reported);
+        assert_eq!(second.verify(&exchange, response), expected);
+        let mut forged = exchange;
+        forged.challenge.url = "http://PROXY:1".to_string();
+        let (response, _) = first.respond(PROTECTED, &forged, Some(reported));
+        assert!(response.proof.is_none());
+    }
+}
+
+/// Discovery finds a pod's IP address before its name resolves.
+#[test]
+fn cluster_without_authentication_connects_at_any_address() {
+    let (first, second) = pair();
+    let [mut first, mut second] = [restart(&first, 3), restart(&second, 4)];
+    assert_eq!(first.stance(UNPROTECTED), Stance::Undecided);
+    let reported = Target {
+        is_trusted_address: false,
+        ..target(NodeId(2))
+    };
+    let exchange = second.challenge(UNPROTECTED, first.open(Purpose::Link), b"");
+    let (response, _) = first.respond(UNPROTECTED, &exchange, Some(reported));
+    assert_eq!(second.verify(&exchange, response), Proof::Connection);
+}
+
+#[test]
+fn keys_are_offered_only_to_members_at_a_trusted_address() {
     let mut first = creator(1, 1);
     let suggested = Target {
-        is_known_address: false,
+        is_trusted_address: false,
         ..target(NodeId(2))
     };
     for target in [suggested, target(NodeId(9))] {
@@ -205,7 +247,7 @@ fn key_is_used_only_once_it_is_stored() {
     dial(&mut first, &mut joiner);
     let exchange = first.challenge(PROTECTED, joiner.open(Purpose::Link), b"");
     joiner.adopt(&exchange, target(NodeId(1)));
-    let (response, _) = joiner.respond(Time(0), &exchange, Some(target(NodeId(1))));
+    let (response, _) = joiner.respond(PROTECTED, &exchange, Some(target(NodeId(1))));
     assert!(response.proof.is_none() && joiner.is_unsaved());
 }
 
