@@ -65,8 +65,9 @@ impl Links {
         Some(self.outgoing.get(&peer)?.address.published().to_string())
     }
 
-    pub fn known_url(&self, peer: NodeId) -> Option<&PeerUrl> {
-        Some(&self.outgoing.get(&peer)?.address.known)
+    pub fn is_trusted(&self, peer: NodeId, url: &PeerUrl) -> bool {
+        let link = self.outgoing.get(&peer);
+        link.is_some_and(|link| link.address.is_trusted(url))
     }
 
     pub fn are_verified(&self) -> bool {
@@ -198,17 +199,27 @@ impl Server {
             }
         }
         for asked in self.known_addresses(site.now) {
-            let host = site.host_at(self.id.host, &asked);
-            let server = host.and_then(|host| site.server(host));
+            let Some(host) = site.host_at(self.id.host, &asked) else {
+                self.query_squatter(site, &asked, &unreachable);
+                continue;
+            };
+            let server = site.server(host);
             let Some(server) = server.filter(|server| server.hello.cluster == self.hello.cluster)
             else {
                 continue;
             };
             for (peer, url) in candidate_addresses(&asked, &server.status(), &unreachable) {
-                if let Some(address) = self.add_peer(peer, &url.to_string()) {
-                    address.add_candidate(&url);
-                }
+                self.on_reported_address(site.now, peer, &url);
             }
+        }
+    }
+
+    pub fn on_reported_address(&mut self, now: Time, peer: NodeId, url: &PeerUrl) {
+        let has_link = self.links.outgoing.contains_key(&peer);
+        if (has_link || self.stance(now).accepts_reported_address())
+            && let Some(address) = self.add_peer(peer, &url.to_string())
+        {
+            address.add_candidate(url);
         }
     }
 
@@ -470,7 +481,10 @@ impl Server {
             acceptor
                 .node
                 .handle(now, Input::DataLossReported(request.node, request.leads));
-        } else if request.invites(&acceptor.hello) {
+        }
+        if request.invites(&acceptor.hello)
+            && acceptor.stance(now).accepts_invitation(proofs.dialer)
+        {
             acceptor.known.prober = Some(request.url.clone());
         }
         Some((acceptor, proofs))

@@ -9,6 +9,7 @@ use super::server::{Caller, Server};
 use crate::runner::CheckError;
 use raftwerk_core::{ClusterId, Time};
 use raftwerk_node::access::Secret;
+use raftwerk_node::admission::is_same_address;
 use raftwerk_node::admission::node_key::{
     Exchange, NodeKeys, Proof, Purpose, Response, Situation, Stance, Target,
 };
@@ -52,6 +53,11 @@ impl Security {
             member_urls: BTreeMap::new(),
             violation: None,
         }
+    }
+
+    fn report(&mut self, server: &Server, action: &str, url: &PeerUrl) {
+        let host = server.id.host;
+        self.violation = Some(format!("host {host} {action} an impostor at {url}"));
     }
 }
 
@@ -112,14 +118,15 @@ impl Server {
         let members = self.members.clone();
         let target = dialed.map(|(node, url)| Target {
             node,
-            is_known_address: self.links.known_url(node) == Some(url),
+            url,
+            is_trusted_address: self.links.is_trusted(node, url),
             members: members.as_ref(),
         });
         if let Some(target) = target {
             self.keys.adopt(&exchange, target);
         }
         self.store_keys();
-        let (response, verified) = self.keys.respond(now, &exchange, target);
+        let (response, verified) = self.keys.respond(self.situation(now), &exchange, target);
         self.store_keys();
         (exchange, response, verified.is_some())
     }
@@ -142,8 +149,50 @@ impl Server {
         }
     }
 
+    /// The node has requested a status from an address where no host listens. An impostor there
+    /// reports that the unreachable members have moved to it.
+    pub fn query_squatter(&mut self, site: &mut Site, url: &str, unreachable: &BTreeSet<NodeId>) {
+        if !site.security.has_squatter || self.stance(site.now) != Stance::Strict {
+            return;
+        }
+        let url = PeerUrl::parse(url).expect("the site's URLs are valid");
+        for peer in unreachable {
+            let was_trusted = self.links.is_trusted(*peer, &url);
+            self.on_reported_address(site.now, *peer, &url);
+            if !was_trusted && self.links.is_trusted(*peer, &url) {
+                site.security.report(self, "trusts the status of", &url);
+            }
+        }
+    }
+
+    /// An impostor at `url` passes the exchange on to the member that the node has dialed.
+    fn relay_exchange(&mut self, site: &mut Site, peer: NodeId, url: &PeerUrl) {
+        let now = site.now;
+        let is_peer = |server: &Server| {
+            let hello = &server.hello;
+            (hello.cluster, hello.node) == (self.hello.cluster, peer)
+                && !is_same_address(&hello.url, &url.to_string())
+        };
+        let mut servers = site.hosts.iter_mut().filter_map(|host| host.server_mut());
+        let Some(acceptor) = servers.find(|server| is_peer(server)) else {
+            return;
+        };
+        let proofs = self.exchange_proofs(now, acceptor, Some((peer, url)));
+        site.counters.add("site.relayed_exchanges", 1);
+        if proofs.is_acceptor_proven || proofs.dialer == Proof::Connection {
+            site.security.report(self, "connects through", url);
+        }
+    }
+
     /// The node has dialed `peer` at an address where no host listens.
     pub fn meet_squatter(&mut self, site: &mut Site, peer: NodeId, url: &PeerUrl) {
+        // Only TLS stops a relay at the address that a member has just left.
+        if site.security.has_squatter
+            && self.stance(site.now) == Stance::Strict
+            && !self.links.is_trusted(peer, url)
+        {
+            self.relay_exchange(site, peer, url);
+        }
         // An old image may not know yet that a member has its key.
         let is_guarded = site.cluster == Some(self.hello.cluster)
             && site.security.established.contains(&peer)
@@ -167,8 +216,7 @@ impl Server {
             self.respond(site.now, (&mut squatter, situation), Some((peer, url)));
         site.counters.add("site.squatters", 1);
         if is_proven || response.proof.is_some() || response.has_keys() {
-            let host = self.id.host;
-            site.security.violation = Some(format!("host {host} trusts an impostor at {url}"));
+            site.security.report(self, "trusts", url);
         }
     }
 }

@@ -177,7 +177,7 @@ impl Network for Driver {
     async fn add_member(&self, url: &String, id: NodeId, own_url: &str) -> Result<(), AddError> {
         let mut cluster = None;
         let response = self.ask_leader(url, |leader, now, response| {
-            cluster = leader.is_protected().then_some(leader.hello.cluster);
+            cluster = Some((leader.hello.cluster, leader.is_protected()));
             let url = own_url.to_string();
             if leader.links.url(id).is_some_and(|known| known != url) {
                 response.replace(Some(Err(AddError::Rejected(ErrorKind::IdInUse, url))));
@@ -193,16 +193,16 @@ impl Network for Driver {
                 .handle(now, Input::ChangeMembers(request.into(), caller));
         });
         let response = response.await;
-        // The request was the operator's, and the node's own is rejected.
-        if let Some(cluster) = cluster {
+        if let Some((cluster, is_protected)) = cluster {
             let site = &mut *self.site();
             let url = site.security.member_urls.entry((cluster, id));
             url.or_insert_with(|| own_url.to_string());
-            site.counters.add("site.members_added_by_root", 1);
-            return Err(AddError::Rejected(
-                ErrorKind::Unauthenticated,
-                String::new(),
-            ));
+            // The request was the operator's, and the node's own is rejected.
+            if is_protected {
+                site.counters.add("site.members_added_by_root", 1);
+                let kind = ErrorKind::Unauthenticated;
+                return Err(AddError::Rejected(kind, String::new()));
+            }
         }
         response.unwrap_or_else(|| Err(AddError::Temporary(no_response())))
     }
