@@ -41,6 +41,41 @@ fn seven_nodes_bootstrap_and_survive_address_changes() {
     assert_eq!(sh("raftwerk get city --endpoint node:7878"), "Basel");
 }
 
+/// As in Compose and Kubernetes, where every restart brings a new address.
+#[test]
+fn cluster_with_auth_but_no_tls_moves_heals_and_grows() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    let as_root = |line: &str| sh(&format!("raftwerk {line} --user root:secret --timeout 60"));
+    net.set_dns_hosts(1..=3);
+    (1..=3).for_each(|n| net.start(n, NODE_FLAGS));
+    let ids = net.wait_for_cluster();
+    sh("raftwerk put city Basel");
+    let has_all_keys = "grep -F '\"holders\":[[1,3]]' d?/node-key.json | wc -l";
+    wait_blocking("the keys", || (sh(has_all_keys) == "3").then_some(()));
+    sh(ENABLE_AUTH);
+    (1..=3).for_each(|n| net.kill(n));
+    net.set_dns_hosts(2..=4);
+    (1..=3).for_each(|n| net.start_with_data(n + 1, n, NODE_FLAGS));
+    assert!(net.wait_for_cluster().values().eq(ids.values()));
+    // One node loses its volume, and returns at yet another address.
+    net.kill(4);
+    net.set_dns_hosts([2, 3, 5]);
+    net.start_with_data(5, 5, NODE_FLAGS);
+    wait_for_log(
+        "root must run `raftwerk member add 4 http://10.9.0.5:7878`",
+        1,
+    );
+    as_root(&format!(
+        "member remove {} --endpoint 10.9.0.2:7878",
+        ids[&3]
+    ));
+    as_root("member add 4 http://10.9.0.5:7878 --endpoint 10.9.0.2:7878");
+    assert_eq!(net.wait_for_cluster()[&5], 4);
+    assert_eq!(as_root("get city --endpoint 10.9.0.5:7878"), "Basel");
+}
+
 /// Whether a data directory holds an assigned ID. The log cannot tell, because a node may be killed
 /// between storing its ID and logging it.
 fn has_node_id(data: &u8) -> bool {

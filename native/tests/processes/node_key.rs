@@ -1,5 +1,6 @@
 //! With authentication and no TLS, nodes prove that they are nodes, and nobody else can.
 
+use crate::commands::tls::authority::Authority;
 use crate::common::members::STABLE_TIMING;
 use crate::common::{Cluster, TIMEOUT, wait_for};
 use futures_util::{SinkExt, StreamExt};
@@ -90,9 +91,69 @@ async fn client_cannot_act_as_a_node() {
     cluster.expect_log(1, "shop/relayed");
     cluster.expect_log(2, "shop/forged");
     assert!(!cluster.log(2).contains("shop/relayed"));
+}
 
-    let file = fs::metadata(cluster.data(1).join(NODE_KEY_FILE)).unwrap();
-    assert_eq!(file.permissions().mode() & 0o777, 0o600);
+#[tokio::test(flavor = "multi_thread")]
+async fn key_stays_in_its_file() {
+    let cluster = three_nodes(&["--log-level", "debug"]).await;
+    protect(&cluster, SUCCESS);
+    let file = cluster.data(1).join(NODE_KEY_FILE);
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    as_root(&cluster, 1, "backup saved", SUCCESS);
+    let mut outputs = vec![fs::read(cluster.directory().join("saved")).unwrap()];
+    outputs.extend([1, 2, 3].map(|node| cluster.log(node).into_bytes()));
+    for path in [
+        "v1/cluster",
+        "v1/figures",
+        "v1/past",
+        "v1/access",
+        "metrics",
+    ] {
+        let response = cluster.curl(&format!("-u root:heron17 http://@1/{path}"));
+        assert!(response.contains("200 OK"), "{response}");
+        outputs.push(response.into_bytes());
+    }
+    let keyring: serde_json::Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
+    let keys: [[u8; 32]; 3] = serde_json::from_value(keyring["keys"].clone()).unwrap();
+    for key in keys {
+        let hex = String::from_iter(key.map(|byte| format!("{byte:02x}")));
+        let forms = [
+            format!("{key:?}"),
+            serde_json::to_string(&key).unwrap(),
+            hex,
+        ];
+        for form in forms.iter().map(String::as_bytes).chain([&key[..]]) {
+            let has_key = |output: &Vec<u8>| output.windows(form.len()).any(|part| part == form);
+            assert!(!outputs.iter().any(has_key));
+        }
+    }
+}
+
+/// Both nodes are needed for a quorum, so each write shows that they can reach each other.
+#[test]
+fn protected_cluster_migrates_to_tls_one_node_at_a_time() {
+    let cluster = Cluster::reserve_addresses(2);
+    Authority::new(cluster.directory(), "ca").sign("peer");
+    let launch = |id, listen: &str| {
+        cluster.launch_node(id, &format!("--initial-cluster 1=@1,2=@2 {listen}"))
+    };
+    let mut nodes = Vec::from([1, 2].map(|id| launch(id, &format!("--listen @{id}"))));
+    cluster.expect_cli("status --check --endpoint @1", SUCCESS);
+    protect(&cluster, SUCCESS);
+    let files = "--peer-cert peer.pem --peer-key peer.key --peer-ca ca.pem";
+    for listen in ["--tls-migration --listen ", "--listen https://"] {
+        for id in [1, 2] {
+            drop(nodes.remove(0));
+            nodes.push(launch(id, &format!("{files} {listen}@{id}")));
+            let client = format!("{ROOT} --cacert ca.pem --endpoint https://@{id}");
+            cluster.expect_cli(&format!("put key {id} {client}"), SUCCESS);
+            cluster.expect_cli(&format!("status --check {client}"), SUCCESS);
+            if id == 1 {
+                as_root(&cluster, 2, "get key", "1");
+                expect_closed(&cluster, 2);
+            }
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

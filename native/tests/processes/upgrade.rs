@@ -347,3 +347,33 @@ async fn dead_member_of_the_release_does_not_keep_the_cluster_open() {
     }
     expect_closed(&cluster, 1);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn member_that_moved_before_the_upgrade_stays_connected() {
+    let mut cluster = protected_release().await;
+    let old_url = cluster.url(3);
+    cluster.kill(3);
+    cluster.change_port(3);
+    cluster.restart(3);
+    for id in [1, 2] {
+        let has_stored = async || {
+            let addresses = std::fs::read_to_string(cluster.data(id).join("addresses.json"));
+            addresses.is_ok_and(|addresses| addresses.contains(&cluster.url(3)))
+        };
+        wait_for("the new address is stored", has_stored).await;
+    }
+    // The others' flags still name its old address.
+    cluster.proxy_urls.insert(3, old_url);
+    cluster.kill(3);
+    for id in [1, 2] {
+        cluster.kill(id);
+        cluster.programs.remove(&id);
+        cluster.restart(id);
+    }
+    cluster.proxy_urls.clear();
+    cluster.restart(3);
+    expect_service(&cluster, "mixed");
+    restart_protected(&mut cluster, 3, Version::New);
+    expect_closed(&cluster, 1);
+}
