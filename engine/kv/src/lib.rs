@@ -92,7 +92,9 @@ pub use limits::{
 pub use migration::{ChunkCursor, MigrationChunk, MigrationStep};
 pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;
-pub use store::{COMPACTION_STEP, DecodedEntry, Page, Store, history_allowance};
+pub use store::{
+    COMPACTION_STEP, DecodedEntry, Folder, Page, SizeChanges, Store, history_allowance,
+};
 pub use transaction::{Compare, Operation, OperationResult, Put, Relation, Target, Transaction};
 pub use versions::DeletedKeys;
 pub use watch::{EVENT_BYTES, Event, Update, Watch, Watchers};

@@ -189,6 +189,10 @@ impl Row for Record {
     fn key(&self) -> &Payload {
         &self.key
     }
+
+    fn weight(&self) -> u64 {
+        self.bytes()
+    }
 }
 
 /// Ignores `Header::position`. A restore or migration makes that field obsolete without rewriting

@@ -68,6 +68,10 @@ impl Sessions {
         self.table.iter()
     }
 
+    pub fn get(&self, id: u64) -> Option<&Session> {
+        self.table.get(&id)
+    }
+
     /// Opens a session in the log entry at `index`, with the first free ID from `id` on. Closes the
     /// least recently used session if there are too many.
     pub fn open(&mut self, index: u64, mut id: u64, capacity: usize) -> CommandResult {

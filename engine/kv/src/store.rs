@@ -10,11 +10,13 @@ mod compaction;
 mod read;
 mod read_size;
 mod records;
+mod sizes;
 mod transaction;
 mod work;
 
 pub use compaction::{COMPACTION_STEP, history_allowance};
 pub use read::Page;
+pub use sizes::{Folder, SizeChanges};
 pub use work::DecodedEntry;
 
 use std::hash::{Hash, Hasher};
@@ -224,6 +226,11 @@ impl Store {
     /// The open sessions, in ascending order of their IDs.
     pub fn sessions(&self) -> impl Iterator<Item = SessionInfo> {
         self.sessions.iter().map(|session| session.info)
+    }
+
+    /// An open session.
+    pub fn session(&self, id: u64) -> Option<SessionInfo> {
+        self.sessions.get(id).map(|session| session.info)
     }
 
     /// The leases, in ascending order of their IDs.

@@ -1,7 +1,7 @@
 //! A copy-on-write ordered table.
 //!
-//! It is a B+ tree whose inner nodes store the row count of each child. Lookup by key or by index,
-//! and counting a key range, take O(log n). Cloning increments a reference count, and the first
+//! It is a B+ tree whose inner nodes store the row count and weight of each child. Lookup by key or
+//! index, and counting or weighing a key range, take O(log n). Cloning increments a reference count, and the first
 //! write afterwards copies one node per level. Equality compares only rows, because the tree's
 //! shape depends on the order of updates.
 
@@ -23,6 +23,11 @@ use std::sync::Arc;
 pub(crate) trait Row: Clone {
     type Key: Key + Clone;
     fn key(&self) -> &Self::Key;
+
+    /// The number that the table adds up, such as the row's size.
+    fn weight(&self) -> u64 {
+        0
+    }
 }
 
 /// Rows in ascending order of their keys, with each key at most once.
@@ -45,6 +50,8 @@ struct Child<R: Row> {
     lower_bound: R::Key,
     /// The number of rows in this subtree.
     rows: usize,
+    /// The sum of their weights.
+    weight: u64,
     node: Arc<Node<R>>,
 }
 
@@ -53,18 +60,27 @@ impl<R: Row> Row for Child<R> {
     fn key(&self) -> &R::Key {
         &self.lower_bound
     }
+
+    fn weight(&self) -> u64 {
+        self.weight
+    }
 }
 
 impl<R: Row> Child<R> {
     /// Creates the entry for a subtree, which must not be empty.
     fn new(node: Arc<Node<R>>) -> Self {
-        let (lower_bound, rows) = match &*node {
-            Node::Leaf(rows) => (rows[0].key().separator(), rows.len()),
-            Node::Inner(children) => (children[0].lower_bound.clone(), total_rows(children)),
+        let (lower_bound, rows, weight) = match &*node {
+            Node::Leaf(rows) => (rows[0].key().separator(), rows.len(), total_weight(rows)),
+            Node::Inner(children) => (
+                children[0].lower_bound.clone(),
+                total_rows(children),
+                total_weight(children),
+            ),
         };
         Self {
             lower_bound,
             rows,
+            weight,
             node,
         }
     }
@@ -137,6 +153,35 @@ impl<R: Row> Table<R> {
         }
     }
 
+    /// The total weight of the rows before an index, which is at most the table's length.
+    pub fn weight_before(&self, mut index: usize) -> u64 {
+        let is_end = index == self.rows;
+        let mut node = &self.root;
+        let mut weight = 0;
+        loop {
+            match &**node {
+                Node::Leaf(rows) => return weight + total_weight(&rows[..index]),
+                Node::Inner(children) if is_end => return total_weight(children),
+                Node::Inner(children) => {
+                    let at = child_for_index(children, &mut index);
+                    weight += total_weight(&children[..at]);
+                    node = &children[at].node;
+                }
+            }
+        }
+    }
+
+    /// The first row at which the running total of the weights exceeds `weight`.
+    pub fn at_weight(&self, mut weight: u64) -> Option<&R> {
+        let mut node = &self.root;
+        loop {
+            match &**node {
+                Node::Leaf(rows) => return find_by_weight(rows, &mut weight),
+                Node::Inner(children) => node = &find_by_weight(children, &mut weight)?.node,
+            }
+        }
+    }
+
     /// Inserts a row; returns the row that had the same key.
     pub fn insert(&mut self, row: R) -> Option<R> {
         let key = row.key().clone();
@@ -153,7 +198,7 @@ impl<R: Row> Table<R> {
     where
         R::Key: Borrow<Q>,
     {
-        let (old, upper) = insert(&mut self.root, key, make_row);
+        let (old, upper) = insert(&mut self.root, key, make_row, &mut 0);
         self.rows += usize::from(old.is_none());
         // If the root was split, its two parts become the children of a new root.
         if let Some(upper) = upper {
@@ -183,13 +228,15 @@ impl<R: Row> Table<R> {
         row
     }
 
-    /// Changes the row with this key in place. Its key must stay the same.
+    /// Changes the row with this key in place. Its key and weight must stay the same.
     pub fn update<T>(&mut self, key: &R::Key, change: impl FnOnce(&mut R) -> T) -> Option<T> {
         // `get_mut` copies the shared nodes on its path, so first check that the row exists.
         self.get(key)?;
         let row = self.get_mut(key)?;
+        let weight = row.weight();
         let result = change(row);
         debug_assert!(row.key() == key, "a row must keep its key");
+        debug_assert!(row.weight() == weight, "a row must keep its weight");
         Some(result)
     }
 
@@ -322,12 +369,28 @@ fn total_rows<R: Row>(children: &[Child<R>]) -> usize {
     children.iter().map(|child| child.rows).sum()
 }
 
-/// Inserts a row into a subtree. Returns the replaced row, and the new right sibling if the node
-/// was split.
+fn total_weight<R: Row>(rows: &[R]) -> u64 {
+    rows.iter().map(Row::weight).sum()
+}
+
+/// Finds the row at which the running total exceeds `weight`, and makes that relative to the row.
+fn find_by_weight<'a, R: Row>(rows: &'a [R], weight: &mut u64) -> Option<&'a R> {
+    for row in rows {
+        if *weight < row.weight() {
+            return Some(row);
+        }
+        *weight -= row.weight();
+    }
+    None
+}
+
+/// Inserts a row into a subtree, and stores its weight in `new_weight`. Returns the replaced row,
+/// and the new right sibling if the node was split.
 fn insert<R: Row, Q: Key + ?Sized>(
     node: &mut Arc<Node<R>>,
     key: &Q,
     make_row: impl FnOnce(Option<&R>) -> R,
+    new_weight: &mut u64,
 ) -> (Option<R>, Option<Child<R>>)
 where
     R::Key: Borrow<Q>,
@@ -336,10 +399,12 @@ where
         Node::Leaf(rows) => match rows.search(key) {
             Ok(found) => {
                 let row = make_row(Some(&rows[found]));
+                *new_weight = row.weight();
                 (Some(std::mem::replace(&mut rows[found], row)), None)
             }
             Err(index_in_node) => {
                 let row = make_row(None);
+                *new_weight = row.weight();
                 let upper = rows.insert_or_split(index_in_node, row).map(Node::Leaf);
                 (None, upper.map(|node| Child::new(node.into())))
             }
@@ -347,20 +412,26 @@ where
         Node::Inner(children) => {
             let position = children.search(key);
             let at = position.unwrap_or_else(|next| next.saturating_sub(1));
-            let (replaced, upper) = insert(&mut children[at].node, key, make_row);
-            if replaced.is_some() {
+            let (replaced, upper) = insert(&mut children[at].node, key, make_row, new_weight);
+            let child = &mut children[at];
+            child.weight += *new_weight;
+            if let Some(old) = &replaced {
+                child.weight -= old.weight();
                 return (replaced, None);
             }
-            children[at].rows += 1;
+            child.rows += 1;
             // If the key is below every bound, the first child's bound must be lowered. A node
             // caches parts of its keys for searching, so the child is reinserted instead of being
             // changed in place.
             if position == Err(0) {
-                let Child { rows, node, .. } = children.remove(0);
+                let Child {
+                    rows, weight, node, ..
+                } = children.remove(0);
                 children.insert(
                     0,
                     Child {
                         rows,
+                        weight,
                         ..Child::new(node)
                     },
                 );
@@ -371,6 +442,7 @@ where
             // The child was split. Its upper part becomes the next child, which may split this
             // node.
             children[at].rows -= upper.rows;
+            children[at].weight -= upper.weight;
             let upper = children.insert_or_split(at + 1, upper).map(Node::Inner);
             (None, upper.map(|node| Child::new(node.into())))
         }
@@ -385,6 +457,7 @@ fn remove<R: Row>(node: &mut Arc<Node<R>>, mut index: usize) -> R {
             let at = child_for_index(children, &mut index);
             let row = remove(&mut children[at].node, index);
             children[at].rows -= 1;
+            children[at].weight -= row.weight();
             if children[at].rows == 0 {
                 children.remove(at);
             } else {
@@ -411,6 +484,7 @@ fn merge_with_next<R: Row>(children: &mut Slots<Child<R>>, at: usize) -> bool {
     let next = children.remove(at + 1);
     let here = &mut children[at];
     here.rows += next.rows;
+    here.weight += next.weight;
     match (
         Arc::make_mut(&mut here.node),
         Arc::unwrap_or_clone(next.node),

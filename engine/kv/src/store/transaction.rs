@@ -105,7 +105,7 @@ impl Store {
 
     /// Whether a comparison is true for every key in its interval. An empty interval is compared as
     /// one missing key.
-    fn holds(&self, compare: &Compare) -> bool {
+    pub(super) fn holds(&self, compare: &Compare) -> bool {
         let mut found = self.items(&compare.keys).peekable();
         if found.peek().is_none() {
             return compare_holds(compare, None);

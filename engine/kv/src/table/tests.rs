@@ -21,6 +21,10 @@ impl Row for (u16, u16) {
     fn key(&self) -> &u16 {
         &self.0
     }
+
+    fn weight(&self) -> u64 {
+        u64::from(self.1 % 100)
+    }
 }
 
 impl<R: Row> Table<R> {
@@ -33,6 +37,16 @@ impl<R: Row> Table<R> {
         for key in keys {
             assert!(self.get(key).is_some_and(|row| row.key() == key));
         }
+        let mut weight = 0;
+        for (index, row) in self.iter().enumerate() {
+            assert_eq!(self.weight_before(index), weight);
+            if row.weight() > 0 {
+                assert!(self.at_weight(weight).unwrap().key() == row.key());
+            }
+            weight += row.weight();
+        }
+        assert_eq!(self.weight_before(self.rows), weight);
+        assert!(self.at_weight(weight).is_none());
     }
 }
 
@@ -187,7 +201,7 @@ proptest! {
                 table.remove(&key);
             }
             let neighbor = key ^ 1;
-            table.update(&neighbor, |(_, value)| *value = 200);
+            table.update(&neighbor, |(_, value)| *value = *value % 100 + 200);
         }
         table.check();
         prop_assert!(kept.iter().copied().eq(map.into_iter()));
