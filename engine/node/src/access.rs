@@ -2,15 +2,20 @@
 //! the role `root` may do everything. All APIs share these users, and this module is protocol-independent.
 //!
 //! This file has the data and its changes. `permissions` decides what a caller may do, and
-//! [`freshness`](crate::freshness) keeps those decisions current. Authentication needs cryptography and a
-//! clock, so it is left to the API.
+//! [`freshness`](crate::freshness) keeps those decisions current. `limits` finds the limits that apply,
+//! and `file` compares everything with a file. Authentication needs cryptography and a clock, so it is
+//! left to the API.
 
+mod file;
 mod grants;
+mod limits;
 mod permissions;
 
+pub use file::{Desired, Difference, Item};
 pub use permissions::{Caller, Permission, Permissions, ValidUntil};
 
 use grants::GrantCache;
+use raftwerk_kv::MAX_KEY_BYTES;
 use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +39,13 @@ pub struct Access {
     pub roles: BTreeMap<String, Vec<Permission>>,
     /// The token signing key. It is regenerated whenever authentication is enabled.
     pub secret: Secret,
+    /// The most bytes of keys and values that each group may hold under a prefix. 0.11.0 drops this
+    /// field and the next when it changes the settings.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub byte_limits: BTreeMap<String, u64>,
+    /// By role, the most watches that each of its users may have on one node.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub watch_limits: BTreeMap<String, u64>,
     /// Built from `roles` on first use. Once a caller has been checked, only [`Access::change`] may
     /// change them.
     #[serde(skip)]
@@ -116,6 +128,10 @@ pub enum Change {
     GrantPermission(String, Permission),
     /// Revoke a permission: `(role, key, range end)`.
     RevokePermission(String, Vec<u8>, Vec<u8>),
+    /// Set or remove the byte limit of a prefix.
+    LimitBytes(String, Option<u64>),
+    /// Set or remove the watch limit of a role.
+    LimitWatches(String, Option<u64>),
 }
 
 impl Access {
@@ -183,6 +199,7 @@ impl Access {
             }
             Change::DeleteRole(name) => {
                 self.roles.remove(&name).ok_or(AccessError::NoSuchRole)?;
+                self.watch_limits.remove(&name);
                 for user in self.users.values_mut() {
                     user.roles.remove(&name);
                 }
@@ -198,6 +215,26 @@ impl Access {
                 let permissions = self.role(&role)?;
                 let index = position(permissions, &key, &end);
                 permissions.remove(index.map_err(|_| AccessError::PermissionNotGranted)?);
+            }
+            Change::LimitBytes(prefix, Some(bytes)) => {
+                let is_valid = (1..=MAX_KEY_BYTES).contains(&prefix.len());
+                require(is_valid, AccessError::BadLimitPrefix)?;
+                self.byte_limits.insert(prefix, bytes);
+            }
+            Change::LimitBytes(prefix, None) => {
+                self.byte_limits
+                    .remove(&prefix)
+                    .ok_or(AccessError::NoSuchLimit)?;
+            }
+            Change::LimitWatches(role, Some(watches)) => {
+                require(role != ROOT, AccessError::RootUnlimited)?;
+                self.role(&role)?;
+                self.watch_limits.insert(role, watches);
+            }
+            Change::LimitWatches(role, None) => {
+                self.watch_limits
+                    .remove(&role)
+                    .ok_or(AccessError::NoSuchLimit)?;
             }
         }
         self.revision = next_revision;

@@ -1,10 +1,20 @@
-//! Enforces the storage quota and etcd's alarms.
+//! Enforces the storage quota, etcd's alarms and the byte limits of prefixes.
 //!
-//! The node that receives a write checks it before proposing, so concurrent writes may slightly
-//! exceed the quota. A quota alarm stays until an operator disarms it.
+//! A write is checked before it is proposed, so concurrent writes may slightly exceed a limit.
+//!
+//! | Check | Made by | A rejection |
+//! |---|---|---|
+//! | Alarms, memory | The receiving node ([`check`]) | |
+//! | The quota, without ranges | The receiving node | Raises an alarm, which stays until it is disarmed |
+//! | The quota, with ranges | The group's leader ([`check_at_leader`]) | Concerns only that group |
+//! | Byte limits | The group's leader | Concerns only that prefix |
 
 use crate::settings::{Alarm, Settings};
-use raftwerk_kv::{Command, ImportStep, Operation, Request, Transaction};
+use raftwerk_kv::{Command, ImportStep, Operation, Request, Store, Transaction};
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::ids::GroupId;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
 
 /// A node's storage and memory status.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,12 +52,56 @@ pub fn check(
     if is_raised(Alarm::Corrupt) {
         return Err(WriteRejection::Corrupt);
     }
-    let is_full = is_raised(Alarm::NoSpace) || space.is_above_quota || space.is_memory_full;
+    let is_above_quota = space.is_above_quota && !has_ranges(settings);
+    let is_full = is_raised(Alarm::NoSpace) || is_above_quota || space.is_memory_full;
     if is_full && Request::decode(request).is_ok_and(|request| adds_data(&request.command)) {
-        let must_raise = space.is_above_quota && !is_raised(Alarm::NoSpace);
+        let must_raise = is_above_quota && !is_raised(Alarm::NoSpace);
         return Err(WriteRejection::NoSpace { must_raise });
     }
     Ok(())
+}
+
+/// The error for an encoded write to a group that this node leads, if it must not be proposed.
+/// `store` is the group's, and `quota_bytes` this node's.
+#[must_use]
+pub fn check_at_leader(
+    settings: &Settings,
+    group: GroupId,
+    store: &Store,
+    quota_bytes: Option<u64>,
+    request: &[u8],
+) -> Option<Problem> {
+    let exceeds = |quota| store.bytes() + request.len() as u64 > quota;
+    let is_full = has_ranges(settings) && quota_bytes.is_some_and(exceeds);
+    if !is_full && settings.access.byte_limits.is_empty() {
+        return None;
+    }
+    let Request { session, command } = Request::decode(request).ok()?;
+    // The retry of an executed write must get that write's result.
+    if let Some(tag) = session
+        && store
+            .session(tag.session)
+            .is_some_and(|session| tag.sequence <= session.last_sequence)
+    {
+        return None;
+    }
+    if is_full && adds_data(&command) {
+        let name = settings
+            .ranges
+            .group(group)
+            .map_or(MAIN, |range| &range.name);
+        let message = format!(
+            "{name} has reached --quota-bytes. Nothing was done. Find its largest folders with \
+             `raftwerk top`, delete keys, then run `raftwerk compact --range {name}`"
+        );
+        return Some(Problem::new(ErrorKind::NoSpace, message));
+    }
+    let message = settings.access.check_bytes(&command, store).err()?;
+    Some(Problem::new(ErrorKind::OverLimit, message))
+}
+
+fn has_ranges(settings: &Settings) -> bool {
+    !settings.ranges.ranges.is_empty()
 }
 
 fn adds_data(command: &Command) -> bool {
@@ -109,6 +163,7 @@ mod tests {
     use super::*;
     use raftwerk_kv::{Keys, Put};
     use raftwerk_wire::ids::NodeId;
+    use raftwerk_wire::ranges::KeyRange;
 
     /// A write with `operation` in the failure branch of a nested transaction.
     fn nested(operation: Operation) -> Vec<u8> {
@@ -175,6 +230,51 @@ mod tests {
                 Some(WriteRejection::Corrupt)
             );
         }
+    }
+
+    #[test]
+    fn with_ranges_the_leader_checks_the_quota_and_raises_no_alarm() {
+        let put = Request::from(Command::put("key", "value")).encode();
+        let delete = Request::from(Command::delete("key")).encode();
+        let mut settings = Settings::default();
+        let at_leader = |settings: &Settings, group, write: &[u8]| {
+            check_at_leader(settings, GroupId(group), &Store::new(), Some(1), write)
+        };
+        assert!(at_leader(&settings, 0, &put).is_none());
+        settings.ranges.ranges.push(KeyRange {
+            name: "logs".into(),
+            group: GroupId(1),
+            ..KeyRange::default()
+        });
+        let above_quota = SpaceStatus {
+            is_above_quota: true,
+            is_memory_full: false,
+        };
+        assert_eq!(check(&settings, above_quota, &put), Ok(()));
+        for (group, name) in [(0, "main "), (1, "logs ")] {
+            assert!(
+                at_leader(&settings, group, &put)
+                    .unwrap()
+                    .detail
+                    .starts_with(name)
+            );
+            assert!(at_leader(&settings, group, &delete).is_none());
+        }
+    }
+
+    #[test]
+    fn retry_of_an_executed_write_passes_a_byte_limit() {
+        let mut store = Store::new();
+        let put = |sequence| Request::tagged(1, sequence, Command::put("a/1", "value")).encode();
+        store.apply(1, 0, &Request::from(Command::OpenSession).encode());
+        store.apply(2, 0, &put(1));
+        store.apply(3, 0, &Request::from(Command::delete("a/1")).encode());
+        let mut settings = Settings::default();
+        settings.access.byte_limits.insert("a/".into(), 0);
+        let rejection =
+            |sequence| check_at_leader(&settings, GroupId(0), &store, None, &put(sequence));
+        assert!(rejection(1).is_none());
+        assert_eq!(rejection(2).unwrap().error_kind(), ErrorKind::OverLimit);
     }
 
     #[test]

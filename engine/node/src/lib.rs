@@ -22,8 +22,9 @@
 //! | `members`   | membership changes and their safety checks                         |
 //! | `watches`   | which watches a change concerns, and the store that each one reads |
 //! | `settings`  | the replicated cluster settings: users, alarms and the range map   |
-//! | `alarms`    | which writes the quota and the alarms forbid                       |
+//! | `alarms`    | which writes the quota, the alarms and the byte limits forbid      |
 //! | `access`    | users and roles, and what a caller may do                          |
+//! | `access_batch` | how concurrent access changes share one log entry               |
 //! | `freshness` | how a permission check avoids outdated users and leases            |
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
 //! | `used_ids`  | which node IDs must never be given out again                       |
@@ -33,6 +34,7 @@
 //! | `unapplied` | entries that may be committed, for a backup taken without a leader |
 
 pub mod access;
+pub mod access_batch;
 #[cfg(not(feature = "mutants"))]
 pub mod admission;
 pub mod alarms;

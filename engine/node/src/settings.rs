@@ -130,11 +130,14 @@ impl Settings {
     /// The compare-and-swap that stores these settings if the store is still at their revision.
     #[must_use]
     pub fn to_command(&self) -> Command {
-        let json = serde_json::to_vec(self).expect("all keys are strings or numbers");
         Command::SetSettings {
             expect: self.revision,
-            value: json.into(),
+            value: self.to_json().into(),
         }
+    }
+
+    pub(crate) fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("all keys are strings or numbers")
     }
 
     /// A log entry that tells the replicas of a range that authentication is enabled, even if their

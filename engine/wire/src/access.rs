@@ -1,6 +1,13 @@
 //! The JSON bodies of `/v1/tokens` and `/v1/access`. [`AccessChange`] also defines the subcommands
 //! of `raftwerk access`.
 
+mod file;
+
+pub use file::{
+    AccessDifference, AccessDifferences, AccessFile, DifferenceAction, DifferenceKind,
+    FilePermission, MAX_ACCESS_FILE_BYTES,
+};
+
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -53,7 +60,7 @@ pub struct Token {
 }
 
 /// Body of `POST /v1/access`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "clap", derive(clap::Subcommand))]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
@@ -124,6 +131,10 @@ pub enum AccessChange {
         #[serde(skip)]
         #[cfg_attr(feature = "clap", arg(long, requires = "prefix"))]
         all: bool,
+        /// With --prefix, accept a KEY without a final slash that also matches other folders.
+        #[serde(skip)]
+        #[cfg_attr(feature = "clap", arg(long, requires = "prefix"))]
+        literal_prefix: bool,
     },
     /// Revoke a permission from a role.
     Forbid {
@@ -136,10 +147,39 @@ pub enum AccessChange {
         #[cfg_attr(feature = "clap", arg(long))]
         prefix: bool,
     },
+    /// Limit the bytes of the keys and values under a prefix, in each range.
+    #[cfg_attr(feature = "clap", command(skip))]
+    LimitBytes {
+        /// The prefix. Must not be empty.
+        #[cfg_attr(feature = "openapi", schema(min_length = 1))]
+        prefix: String,
+        /// The limit.
+        bytes: u64,
+    },
+    /// Remove the byte limit of a prefix.
+    #[cfg_attr(feature = "clap", command(skip))]
+    UnlimitBytes {
+        /// The prefix, exactly as it was limited.
+        prefix: String,
+    },
+    /// Limit the watches that each user with a role may open on one node.
+    #[cfg_attr(feature = "clap", command(skip))]
+    LimitWatches {
+        /// Role name.
+        role: String,
+        /// The limit.
+        watches: u64,
+    },
+    /// Remove the watch limit of a role.
+    #[cfg_attr(feature = "clap", command(skip))]
+    UnlimitWatches {
+        /// Role name.
+        role: String,
+    },
 }
 
 /// Response to `GET /v1/access`.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AccessList {
     /// Whether authentication is enabled.
@@ -148,10 +188,16 @@ pub struct AccessList {
     pub users: BTreeMap<String, Vec<String>>,
     /// Permissions by role name.
     pub roles: BTreeMap<String, Vec<KeyPermission>>,
+    /// Byte limits by prefix.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub byte_limits: BTreeMap<String, u64>,
+    /// Watch limits by role name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub watch_limits: BTreeMap<String, u64>,
 }
 
 /// A permission on a key interval.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyPermission {
     /// Permission type.
@@ -204,4 +250,10 @@ pub enum AccessError {
     NoRootRole,
     /// The `root` user and role cannot be removed while authentication is enabled.
     RootRequired,
+    /// The prefix of a byte limit is empty, or longer than a key.
+    BadLimitPrefix,
+    /// The `root` role cannot have a watch limit.
+    RootUnlimited,
+    /// The prefix or role has no limit.
+    NoSuchLimit,
 }

@@ -8,7 +8,7 @@ fn every_module_stays_in_its_layer() {
     let layers = checker::Layers {
         order: &[
             &[
-                "access", "encoding", "ids", "newer", "peer_url", "routes", "text",
+                "access", "encoding", "ids", "newer", "peer_url", "routes", "text", "top",
             ],
             &["client", "entries", "explain", "reason"],
             &[

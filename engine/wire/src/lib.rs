@@ -11,6 +11,7 @@
 //! | `observe`  | a live node, its supervisor, and the web UI          |
 //! | `recording` | the nodes and a web UI that is opened later         |
 //! | `metrics`  | the nodes and a console                              |
+//! | `top`      | the nodes and an operator: clients and folders       |
 //! | `client`   | a client and any node, over HTTP                     |
 //! | `routes`   | a client and any node: HTTP routes and their policy  |
 //! | `problem`  | a client and any node: the kinds of errors           |
@@ -57,6 +58,7 @@ pub mod recording;
 pub mod routes;
 pub mod snapshot;
 pub mod text;
+pub mod top;
 pub mod transaction;
 pub mod view;
 pub mod watch;

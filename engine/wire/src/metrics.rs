@@ -55,7 +55,7 @@ pub struct ClusterMetrics {
     pub lease_count: u64,
     /// Up to 50 leases.
     pub leases: Vec<LeaseMetrics>,
-    /// Watch targets (`key`, `prefix*` or `from .. to`) with their watcher counts.
+    /// Watch targets (`key`, `prefix*` or `from .. to`) with their watcher counts, largest first.
     pub watched: Vec<(String, u64)>,
     /// Number of users.
     pub user_count: u64,

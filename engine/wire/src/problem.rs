@@ -5,6 +5,7 @@
 
 use crate::access::{AccessError, MAX_NAME_BYTES};
 use crate::client::Problem;
+use raftwerk_kv::MAX_KEY_BYTES;
 
 macro_rules! kinds {
     ($($kind:ident = $status:literal $name:literal: $meaning:literal,)*) => {
@@ -139,13 +140,16 @@ kinds! {
     OtherCluster = 409 "other_cluster":
         "The cluster ID differs from `Raftwerk-Cluster`. List your keys again, and treat your \
          leases as expired.",
+    OverLimit = 409 "over_limit":
+        "The byte limit of a prefix or the watch limit of a role is reached. Delete keys, close \
+         watches, or raise the limit.",
     NotEmpty = 409 "not_empty":
         "A full restore requires an empty cluster with no ranges other than those in the backup.",
     Compacted = 410 "compacted": "The revision has been compacted. Read the current state instead.",
     PreconditionFailed = 412 "precondition_failed":
         "The condition was not met. The `revision` field has the key's current revision.",
     TooLarge = 413 "too_large":
-        "The value or transaction exceeds its size limit, another body exceeds 64 KiB, or the users and roles would exceed 1.5 MiB.",
+        "The value or transaction exceeds its size limit, another body exceeds its limit, or the users and roles would fill the cluster settings.",
     UriTooLong = 414 "uri_too_long":
         "The URL exceeds 64 KiB. Two 16 KiB keys can reach this once percent-encoded.",
     NotLeader = 421 "not_leader":
@@ -311,6 +315,11 @@ impl From<AccessError> for Problem {
             AccessError::RootRequired => {
                 impossible("root is required while authentication is enabled")
             }
+            AccessError::BadLimitPrefix => impossible(&format!(
+                "a limit's prefix must be 1 to {MAX_KEY_BYTES} bytes"
+            )),
+            AccessError::RootUnlimited => impossible("the root role cannot be limited"),
+            AccessError::NoSuchLimit => impossible("there is no such limit"),
         }
     }
 }

@@ -100,6 +100,7 @@ routes! {
     CreateToken    POST   "/v1/tokens"               Public     Read   No     Client Own      No      Whole  Check Store  Check   No     Forward Poll;
     GetAccess      GET    "/v1/access"               Root       Read   No     Client Shared   Yes     Whole  Check Reject Check   No     Forward Poll;
     ChangeAccess   POST   "/v1/access"               Root       Read   Always Client Shared   No      Whole  Check Reject Check   No     Forward Poll;
+    ApplyAccess    POST   "/v1/access/apply"         Root       Read   Always Client Shared   No      Whole  Check Reject Check   No     Forward No;
     Backup         GET    "/v1/backup"               Root       Read   Always Client Shared   Yes     Stream Proxy Store  Check   No     Forward No;
     Restore        POST   "/v1/restore"              Root       Always Always Client Shared   No      Whole  Check Store  Check   No     Forward No;
     Compact        POST   "/v1/compact"              Root       Read   Always Client Shared   No      Whole  Check Store  Check   No     Forward No;
@@ -124,6 +125,7 @@ routes! {
     Observe        GET    "/v1/observe"              Root       Local  No     Client Shared   Yes     Socket Skip  Reject Check   No     Own     Console;
     Recording      GET    "/v1/past"                 Root       Local  Always Client Shared   Yes     Whole  Check Reject Check   No     Own     Console;
     Statistics     GET    "/v1/figures"              Root       Local  No     Client Reserved Yes     Whole  Check Reject Check   No     Forward Console;
+    Top            GET    "/v1/top"                  Root       Local  No     Client Reserved Yes     Whole  Check Reject Check   No     Forward Console;
     Chaos          POST   "/v1/chaos"                Root       Local  Always Client Reserved No      Whole  Check Reject Check   No     Own     Console;
     // Probes
     Metrics        GET    "/metrics"                 Public     Read   No     Probe  Reserved Yes     Whole  Skip  Ignore Check   No     Own     No;

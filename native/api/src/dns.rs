@@ -31,6 +31,7 @@ pub use service::{RECORD_BYTES, key_of};
 pub use sockets::Sockets;
 
 use raftwerk_kv::Store;
+use std::net::IpAddr;
 
 /// The domain of the nodes, and of services that are registered without one.
 pub const DOMAIN: &str = "raftwerk.internal";
@@ -45,4 +46,6 @@ pub(crate) trait DnsSource: Send + Sync + 'static {
     fn node_urls(&self) -> impl Future<Output = Option<Vec<NodeUrls>>> + Send;
     /// A lease's remaining TTL in whole seconds, according to the leader.
     fn seconds_left(&self, lease: i64) -> impl Future<Output = Option<u64>> + Send;
+    /// Counts a query for its client.
+    fn count_query(&self, _client: IpAddr) {}
 }

@@ -64,6 +64,7 @@ use raftwerk_node::forward::RetryWindow;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::problem::ErrorKind;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tokio::sync::Semaphore;
@@ -196,9 +197,14 @@ impl EtcdCall {
         }
     }
 
-    /// The client's IP address.
-    fn address(&self) -> Option<std::net::IpAddr> {
-        self.remote.as_ref().map(|remote| remote.address.ip())
+    /// Counts a request message for its client, unless the node that proxies the call does.
+    fn count_request(&self) {
+        if !self.head.forwarded {
+            self.group
+                .node
+                .clients
+                .count_request(&self.caller, self.address());
+        }
     }
 
     /// Whether the call counts toward the fixed limits on calls. Streams that never end would use
@@ -395,6 +401,7 @@ impl EtcdCall {
                 from_now,
                 range_check,
                 stream_bytes,
+                address: self.address(),
             })
             .await?;
         Ok((found.revision, found.result))
@@ -448,5 +455,9 @@ impl Requester for EtcdCall {
         let remote = self.remote.as_ref().filter(|_| !self.is_from_gateway);
         let name = remote.and_then(|remote| remote.common_name.as_deref());
         Credentials::new(Some(&self.head.token), name, self.address())
+    }
+
+    fn address(&self) -> Option<IpAddr> {
+        self.remote.as_ref().map(|remote| remote.address.ip())
     }
 }

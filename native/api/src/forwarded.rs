@@ -13,14 +13,16 @@ use crate::service::groups::GroupRouter;
 use crate::service::messages::{ForwardedHead, ForwardedOperation};
 use crate::service::ranges::{midpoint, usage};
 use crate::service::relay::Relayer;
-use crate::service::{Lookup, browse, members, page_bytes, relay};
+use crate::service::{Lookup, browse, folders, members, page_bytes, relay};
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{CommandResult, KeyValue, Lease, OperationResult, Range, RangeResult, Request};
+use raftwerk_kv::{
+    Command, CommandResult, KeyValue, Lease, OperationResult, Range, RangeResult, Request,
+};
 use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::{BUDGET_SMALL, FORWARDED_REQUESTS};
@@ -165,12 +167,27 @@ async fn execute(
     if request.command.is_empty() {
         return Box::pin(time_to_live(&group, origin, request.lease)).await;
     }
-    // Decode the write only to validate it.
-    decode_write(&request.command)?;
+    // Decoding the write also validates it.
+    let changes_settings = matches!(
+        decode_write(&request.command)?.command,
+        Command::SetSettings { .. }
+    );
     // Copy the command, and release the receive buffer before waiting for the commit.
     let command = request.command[..].into();
     drop(request);
-    written(&group.propose(origin, command, TrafficClass::Small).await?)
+    let applied = group.propose(origin, command, TrafficClass::Small).await?;
+    if changes_settings
+        && matches!(
+            applied.result,
+            CommandResult::Compared {
+                succeeded: false,
+                ..
+            }
+        )
+    {
+        group.node.access_queue.on_forwarded_conflict();
+    }
+    written(&applied)
 }
 
 /// Returns a lease's remaining TTL, and whether it has copies in other groups.
@@ -287,6 +304,11 @@ async fn perform(
             check_root()?;
             json(usage(group, origin, parts).await?).await
         }
+        ForwardedOperation::Folders(prefix) => {
+            check_root()?;
+            large_json(folders::of_group(group, origin, prefix).await?).await
+        }
+        ForwardedOperation::KeepsLimits => Ok(ForwardedResponse::default()),
         ForwardedOperation::CompactionSteps(revision) => {
             check_root()?;
             json(compaction_steps(group, origin, revision).await?).await

@@ -1,5 +1,6 @@
 //! The native HTTP API: its request parsing, authentication and route handlers.
 
+pub(crate) mod access_file;
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod body;

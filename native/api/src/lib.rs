@@ -64,8 +64,8 @@ use futures_util::Stream;
 use futures_util::future::BoxFuture;
 use http::response::HttpResult;
 use http::{
-    backup, kv, leases, maintenance, members, ranges, restore, sessions, txn, users, watch,
-    websocket,
+    access_file, backup, kv, leases, maintenance, members, ranges, restore, sessions, txn, users,
+    watch, websocket,
 };
 use hyper::upgrade::OnUpgrade;
 use monitor::{comparison, health, memory_alarm};
@@ -78,8 +78,8 @@ use service::group::{GroupHandle, ReplicaHandle};
 use service::groups::GroupRouter;
 use service::local_node::LocalNode;
 use service::ranges::Ranges;
-use service::relay;
 use service::users::Users;
+use service::{clients, relay};
 
 use http::websocket::Upgrade;
 use monitor::tasks::supervise;
@@ -163,6 +163,7 @@ fn dispatch(
         CreateToken => Handler::call(users::token, request, state),
         GetAccess => Handler::call(users::list, request, state),
         ChangeAccess => Handler::call(users::change, request, state),
+        ApplyAccess => Handler::call(access_file::apply, request, state),
         Backup => Handler::call(backup::backup, request, state),
         Restore => Handler::call(restore::restore, request, state),
         Compact => Handler::call(maintenance::compact, request, state),
@@ -182,6 +183,7 @@ fn dispatch(
         Observe => Handler::call(observe::observe, request, state),
         Recording => Handler::call(history::history_handler, request, state),
         Statistics => Handler::call(stats::cluster_stats_handler, request, state),
+        Top => Handler::call(stats::top_handler, request, state),
         Chaos => Handler::call(chaos::chaos, request, state),
         Metrics => Handler::call(status::metrics, request, state),
         Liveness => Handler::call(status::healthz, request, state),
@@ -253,6 +255,7 @@ impl Api {
             () = listener::serve(listeners, routes, Some(self.clone()), capacity, phases) => {}
             () = supervise("member list", etcd::maintain_member_list(main, &self.profile)) => {}
             () = supervise("statistics", self.sampler.run()) => {}
+            () = supervise("watch permissions", clients::wake_after_access_changes(&main.node)) => {}
             () = supervise("backup", run_schedule(&self.groups)) => {}
             () = supervise("memory limit", memory_alarm::run(&self.groups)) => {}
             () = supervise("health", health::monitor(&self.groups)) => {}
@@ -358,6 +361,13 @@ async fn peer(
         && !peers.stance().accepts_unproven()
     {
         return Err(listener::not_a_node());
+    }
+    if let Some(sender) = raftwerk_peers::introduction::read(&headers)
+        && sender.cluster == main.node.cluster
+        && peers.links.url(sender.node).is_some()
+        && let Some(version) = headers.get("raftwerk-version")
+    {
+        main.node.versions.record(sender.node, version.as_bytes());
     }
     let mut response = upgrade.on_upgrade(async move |socket| {
         let stopped = reached(main.node.phases.clone(), ShutdownPhase::Stopped);

@@ -95,6 +95,9 @@ pub(crate) const PROXY_WINDOW_BYTES: u32 = 64 << 10;
 /// The timeout for collecting one node's statistics.
 pub(crate) const STATS_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The timeout for measuring one group's largest folders.
+pub(crate) const FOLDERS_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Concurrent requests for the whole cluster's statistics.
 pub(crate) const STATS_REQUESTS: usize = 16;
 

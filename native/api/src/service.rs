@@ -12,13 +12,16 @@
 //! or access is denied, does the service update the settings, authenticate the caller again and
 //! repeat the request.
 
+mod access_queue;
 pub(crate) mod backup;
 pub(crate) mod browse;
+pub(crate) mod clients;
 pub(crate) mod compaction;
 mod cost;
 pub(crate) mod digest;
 pub(crate) mod divergence;
 pub(crate) mod errors;
+pub(crate) mod folders;
 pub(crate) mod group;
 pub(crate) mod groups;
 pub(crate) mod lease_copies;
@@ -35,6 +38,7 @@ mod settings;
 pub(crate) mod startup;
 mod transaction;
 pub(crate) mod users;
+pub(crate) mod versions;
 mod watch;
 pub(crate) mod watch_memory;
 mod write;
@@ -43,7 +47,7 @@ pub use cost::{KEY_BYTES, TooExpensive, json_bound, keys_visited, page_bytes, ru
 pub use leases::{LeaseIds, LeaseKeys, RenewLease, RevokeLease, random_id};
 pub(crate) use operation::{Confirmation, Context, Internal, Operation, Requester};
 pub use read::{CopyStore, Get, Lookup, Scan, count_keys, read_keys};
-pub use settings::{ChangeAccess, ChangeSettings, ReadAccess};
+pub use settings::{ApplyAccess, ChangeAccess, ChangeSettings, ReadAccess};
 pub use transaction::{LargeWrite, ReadTransaction};
 pub use watch::{Subscribe, Subscription, WatchError};
 pub use write::Write;
@@ -118,6 +122,11 @@ impl GroupRouter {
             };
             let error = match result {
                 Ok(response_bytes) => {
+                    if let bytes @ 1.. = operation.written_bytes() {
+                        self.node
+                            .clients
+                            .count_written(origin.caller, client.address(), bytes);
+                    }
                     return response::reserve(response_bytes).await.map(|()| group);
                 }
                 Err(error) => error,

@@ -14,6 +14,10 @@ use raftwerk_disk::wal::DirFiles;
 use raftwerk_kv::Store;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+/// How long a write that exceeded the quota counts as a health problem.
+const REJECTION_TIME: Duration = Duration::from_secs(60);
 
 /// A replica's published progress.
 #[derive(Debug, Default)]
@@ -43,6 +47,8 @@ pub struct Progress {
     has_lost_files: AtomicBool,
     file_checker: OnceLock<FileChecker<DirFiles>>,
     watches: Watches,
+    /// When this leader last rejected a write for its quota, and the store's size at that time.
+    quota_rejection: Mutex<Option<(Instant, u64)>>,
 }
 
 impl Progress {
@@ -167,6 +173,17 @@ impl Progress {
     /// The size of the keys and values, with their past versions.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Relaxed)
+    }
+
+    /// Records that a write would have taken the store above its quota.
+    pub fn on_quota_rejection(&self) {
+        *self.quota_rejection.lock() = Some((Instant::now(), self.bytes()));
+    }
+
+    /// Whether that has happened in the last minute, and the store has not shrunk since.
+    pub fn has_rejected_for_quota(&self) -> bool {
+        let rejection = *self.quota_rejection.lock();
+        rejection.is_some_and(|(at, bytes)| at.elapsed() < REJECTION_TIME && self.bytes() >= bytes)
     }
 
     /// The memory that the history uses.

@@ -32,12 +32,6 @@ impl Watches {
         self.lock().keys().len()
     }
 
-    /// The keys of the oldest `limit` watches.
-    #[must_use]
-    pub fn keys(&self, limit: usize) -> Vec<Keys> {
-        self.lock().keys().take(limit).cloned().collect()
-    }
-
     /// Opens a watch on `store`. Called by the event loop.
     ///
     /// # Errors
@@ -96,23 +90,16 @@ impl Watcher {
         self.watch.rest_of_revision(&store)
     }
 
-    /// Waits for the next update. Nothing is lost if the wait is cancelled.
-    ///
-    /// # Errors
-    /// See [`Watcher::try_next`].
-    pub async fn next(&mut self) -> Result<Update, Compacted> {
-        loop {
-            if let Some(update) = self.try_next().await? {
-                return Ok(update);
-            }
-            self.wake.notified().await;
-        }
-    }
-
     /// Completes when there may be an update, or the watch has ended. Lets one task serve many
     /// watches.
     pub fn woken(&self) -> impl Future<Output = ()> + use<> {
         Arc::clone(&self.wake).notified_owned()
+    }
+
+    /// Notifying this completes [`Watcher::woken`].
+    #[must_use]
+    pub fn waker(&self) -> Arc<Notify> {
+        Arc::clone(&self.wake)
     }
 
     /// The watched keys.
@@ -198,11 +185,14 @@ mod tests {
         std::thread::spawn(move || keys.iter().for_each(|key| put(&watches, &mut store, key)));
         for revision in 2..2_000 {
             sender.send("a").unwrap();
-            tokio::select! {
-                biased;
-                () = tokio::time::sleep(Duration::from_secs(60)) => panic!("missed a wakeup"),
-                update = watcher.next() => assert_eq!(update.unwrap().revision, revision),
-            }
+            let update = loop {
+                if let Some(update) = watcher.try_next().await.unwrap() {
+                    break update;
+                }
+                let woken = tokio::time::timeout(Duration::from_secs(60), watcher.woken());
+                woken.await.expect("missed a wakeup");
+            };
+            assert_eq!(update.revision, revision);
         }
     }
 }

@@ -86,6 +86,14 @@ pub struct Permission {
     pub right: PermissionType,
 }
 
+impl Permission {
+    /// Whether it permits nothing, or starts before all keys. etcd rejects both.
+    #[must_use]
+    pub fn is_void(&self) -> bool {
+        self.key.is_empty() || (!matches!(self.end[..], [] | [0]) && self.end <= self.key)
+    }
+}
+
 /// The permissions of one caller at one moment. Each check fails with [`AccessError::Denied`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Permissions<'a> {
@@ -118,6 +126,17 @@ impl Access {
     pub fn has_current_password(&self, caller: &Caller) -> bool {
         matches!(caller, Caller::User(name, since, _)
             if self.users.get(name).is_some_and(|user| user.since == *since))
+    }
+
+    /// Whether the callers of a user, or those without one, certainly have the same permissions in
+    /// `other`.
+    #[must_use]
+    pub fn treats_alike(&self, other: &Access, user: Option<&str>) -> bool {
+        let here = user.and_then(|name| self.users.get(name));
+        let mut roles = here.into_iter().flat_map(|user| &user.roles);
+        self.enabled == other.enabled
+            && here == user.and_then(|name| other.users.get(name))
+            && roles.all(|role| self.roles.get(role) == other.roles.get(role))
     }
 
     /// The current permissions of a caller.
@@ -390,6 +409,32 @@ mod tests {
                 .unwrap()
                 .key(PermissionType::Write, &[1].into());
             assert_eq!(check.is_ok(), may_write_key);
+        }
+    }
+
+    #[test]
+    fn change_concerns_only_the_users_of_its_role() {
+        use crate::access::Change;
+        let mut before = Access::default();
+        for change in [
+            Change::AddUser("ada".into(), None),
+            Change::AddUser("bob".into(), None),
+            Change::AddRole("app".into()),
+            Change::GrantRole("ada".into(), "app".into()),
+        ] {
+            before.change(change).unwrap();
+        }
+        for change in [
+            Change::GrantPermission("app".into(), may_write(1, None)),
+            Change::RevokeRole("ada".into(), "app".into()),
+            Change::DeleteRole("app".into()),
+            Change::DeleteUser("ada".into()),
+        ] {
+            let mut after = before.clone();
+            after.change(change).unwrap();
+            let alike =
+                [Some("ada"), Some("bob"), None].map(|user| before.treats_alike(&after, user));
+            assert_eq!(alike, [false, true, true]);
         }
     }
 

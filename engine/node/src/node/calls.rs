@@ -12,6 +12,7 @@ use super::{
     AttemptError, AttemptId, AttemptResult, Call, Caller, Environment, LocalReplicaPolicy, Node,
     Output, Recipient,
 };
+use crate::alarms::check_at_leader;
 use crate::forward::{
     AttemptOutcome, DEPOSED_LEADER_GRACE, Effect, Executor, Leadership, RequestError, Retry,
     RetryStep,
@@ -432,6 +433,13 @@ impl<C: Caller> Node<C> {
                 );
             }
         }
+        if let Some(problem) = self.space_rejection(id, &call) {
+            return self.fail(
+                id,
+                AttemptOutcome::Rejected,
+                AttemptError::Reported(problem),
+            );
+        }
         let request = match call.guard {
             Some(guard) => ReplicaRequest::Guarded(guard, Box::new(call.request)),
             None => call.request,
@@ -448,6 +456,24 @@ impl<C: Caller> Node<C> {
         } else if !self.enqueue(group, request, Recipient::Attempt(id)) {
             self.fail_unstarted(id);
         }
+    }
+
+    /// The error for a client's write that exceeds a limit of the group, if this node leads it.
+    fn space_rejection(&self, id: AttemptId, call: &Call) -> Option<Problem> {
+        let ReplicaRequest::Write(entry) = call.request.unguarded() else {
+            return None;
+        };
+        let replica = self.running(call.group)?;
+        let settings = self[super::MAIN].settings()?;
+        let problem = check_at_leader(
+            settings,
+            call.group,
+            replica.store(),
+            call.quota_bytes,
+            entry,
+        )?;
+        let is_leader = replica.raft().view().role() == Role::Leader;
+        (is_leader && self.caller(id).is_some()).then_some(problem)
     }
 
     /// The node to send a call to: the leader, or for [`Executor::Any`], the best reachable

@@ -73,6 +73,11 @@ impl<C> Index<GroupId> for Node<C> {
 }
 
 impl<C: Caller> Node<C> {
+    /// A group's local replica, if it is running.
+    pub(super) fn running(&self, group: GroupId) -> Option<&Replica<Recipient>> {
+        self.groups.get(group.index())?.replica.as_deref()
+    }
+
     pub(super) fn replica_mut(&mut self, group: GroupId) -> &mut Replica<Recipient> {
         let replica = self.groups[group.index()].replica.as_mut();
         replica.expect("the replica is running")

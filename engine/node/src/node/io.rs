@@ -114,6 +114,8 @@ pub struct Call {
     /// Only the local replica receives the guard. When the driver forwards the request, it must
     /// send the user's identity along.
     pub guard: Option<Arc<LeaseGuard>>,
+    /// For a write: this node's storage quota, in case it leads the group.
+    pub quota_bytes: Option<u64>,
     /// For a membership change: proceed even if it risks losing quorum.
     pub force: bool,
     /// Whether this write is held back during a backup
@@ -166,6 +168,7 @@ impl Call {
             is_anonymous: false,
             auth_epoch: None,
             guard: None,
+            quota_bytes: None,
             force: false,
             is_throttled: false,
             falls_back: false,
@@ -219,7 +222,8 @@ pub enum AttemptResult<'a> {
 pub enum AttemptError {
     /// A replica replied with a rejection.
     Replied(Reply),
-    /// The driver reported a connection or peer error, or that the local leader has diverged.
+    /// The driver reported a connection or peer error. Or the local leader has diverged, or has no
+    /// space for a write.
     Reported(Problem),
     /// The local replica timed out.
     TimedOut,

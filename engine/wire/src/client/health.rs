@@ -142,7 +142,7 @@ impl HealthProblem {
         Severity::Critical.problem(
             "alarm_nospace",
             &format!("The NOSPACE alarm is active{}, so new data is rejected", raised_by(node)),
-            "Delete keys, run `raftwerk compact` (with --range for a range), then `raftwerk alarm disarm`.",
+            "Find the largest folders with `raftwerk top`. Delete keys, run `raftwerk compact` (with --range for a range), then `raftwerk alarm disarm`.",
         )
     }
 

@@ -46,6 +46,7 @@ impl Status {
             ErrorKind::Overloaded => BUSY,
             ErrorKind::TooLarge => TOO_LARGE,
             // etcd has no equivalent for the remaining errors.
+            ErrorKind::OverLimit => ResourceExhausted.with_message(detail),
             ErrorKind::SlowBody => Unavailable.with_message(detail),
             kind if kind.status() < 500 => FailedPrecondition.with_message(detail),
             _ => Unavailable.with_message(detail),
@@ -82,7 +83,10 @@ impl From<AccessError> for Status {
             }
             AccessError::NoRootUser => (FailedPrecondition, "root user does not exist"),
             AccessError::NoRootRole => (FailedPrecondition, "root user does not have root role"),
-            AccessError::RootRequired => (InvalidArgument, "invalid auth management"),
+            AccessError::RootRequired
+            | AccessError::BadLimitPrefix
+            | AccessError::RootUnlimited
+            | AccessError::NoSuchLimit => (InvalidArgument, "invalid auth management"),
         };
         code.with_message(format!("etcdserver: {text}"))
     }

@@ -9,9 +9,11 @@ mod health;
 mod node_stats;
 mod outages;
 mod sampler;
+mod top;
 
 pub use node_stats::{NodeStats, node_stats_handler};
 pub(crate) use sampler::{Sampler, is_client_request};
+pub use top::top_handler;
 
 use crate::auth::login::Credentials;
 use crate::console::{collect, credentials};
@@ -144,6 +146,10 @@ pub async fn cluster_stats_handler(
             ..stats.node
         });
     }
+    metrics
+        .watched
+        .sort_by(|(a, a_count), (b, b_count)| (b_count, a).cmp(&(a_count, b)));
+    metrics.watched.truncate(MAX_LISTED);
     samples.retain(|sample| sample.at < end_second);
     let view = raftwerk_wire::ranges::RangesView::clone(&sampler.node.handle.view());
     let sampler = Arc::clone(&sampler);
@@ -199,11 +205,9 @@ fn add_lists(metrics: &mut ClusterMetrics, stats: &NodeStats) {
         .leases
         .extend(stats.leases.iter().take(capacity).cloned());
     for (keys, count) in &stats.watched {
-        let has_capacity = metrics.watched.len() < MAX_LISTED;
         match metrics.watched.iter_mut().find(|(known, _)| known == keys) {
             Some((_, known)) => *known = known.saturating_add(*count),
-            None if has_capacity => metrics.watched.push((keys.clone(), *count)),
-            None => {}
+            None => metrics.watched.push((keys.clone(), *count)),
         }
     }
 }

@@ -42,7 +42,7 @@ pub enum Transport {
 
 /// Answers DNS queries from one node's data.
 pub struct Responder<S> {
-    source: Arc<S>,
+    pub source: Arc<S>,
     expiries: Expiries,
     background_queries: Semaphore,
 }

@@ -116,6 +116,7 @@ impl Sockets {
             };
             // The kernel may have coalesced several datagrams, each of `stride` bytes.
             for question in buffer[..meta.len].chunks(meta.stride.max(1)) {
+                responder.source.count_query(meta.addr.ip());
                 if tasks.len() >= MAX_UDP_QUERIES {
                     tasks.join_next().await;
                 }
@@ -157,11 +158,13 @@ async fn serve_connection(
     shortage: Arc<Shortage>,
 ) -> Option<()> {
     stream.set_nodelay(true).ok()?;
+    let client = stream.peer_addr().ok()?.ip();
     let mut queries = 0;
     while queries < MAX_QUERIES_PER_CONNECTION || !shortage.is_active() {
         queries += 1;
         let exchange = async {
             let question = read_frame(&mut stream).await.ok()?;
+            responder.source.count_query(client);
             let reply = responder.reply(&question, Transport::Tcp).await?;
             write_frame(&mut stream, &reply).await.ok()
         };

@@ -5,7 +5,9 @@ use crate::service::group::{GroupHandle, RequestContext};
 use futures_util::{Stream, StreamExt};
 use raftwerk_channels::leadership::wait_for_leader;
 use raftwerk_kv::Store;
+use raftwerk_node::access::Caller;
 use raftwerk_wire::peer_url::PeerUrl;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -67,6 +69,13 @@ impl DnsSource for MainGroup {
     async fn local_store(&self) -> Option<Store> {
         self.main.node.check_admitted(/* forwarded */ false).ok()?;
         self.main.try_stale_store().await
+    }
+
+    fn count_query(&self, client: IpAddr) {
+        self.main
+            .node
+            .clients
+            .count_request(&Caller::Anonymous, Some(client));
     }
 
     fn may_be_outdated(&self) -> bool {

@@ -9,7 +9,7 @@ use super::proto::authpb::{self};
 use super::{EtcdCall, pb};
 use crate::auth::login::hash_password;
 use crate::auth::login::secrets::random_secret;
-use crate::service::ChangeAccess;
+use crate::service::{ChangeAccess, Requester};
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::access::{Caller, Change, Password, Permission};
 use raftwerk_node::settings::Settings;
@@ -166,16 +166,13 @@ pub fn permission(message: Option<authpb::Permission>) -> Result<Permission, Sta
     const MISSING: Status = Code::InvalidArgument.with_static("etcdserver: permission not given");
     let message = message.ok_or(MISSING)?;
     let right = access_level(message.perm_type).ok_or(MISSING)?;
-    // etcd 3.5 also rejects these. Without a key, the interval would start before all keys. An empty
-    // end selects one key, and a NUL byte means no upper bound.
-    let covers_no_key =
-        !matches!(message.range_end[..], [] | [0]) && message.range_end <= message.key;
-    if message.key.is_empty() || covers_no_key {
-        return Err(Code::InvalidArgument.with_static("etcdserver: invalid auth management"));
-    }
     let key = message.key.into();
     let end = message.range_end.into();
-    Ok(Permission { key, end, right })
+    let permission = Permission { key, end, right };
+    if permission.is_void() {
+        return Err(Code::InvalidArgument.with_static("etcdserver: invalid auth management"));
+    }
+    Ok(permission)
 }
 
 pub fn access_level(kind: i32) -> Option<PermissionType> {

@@ -495,6 +495,7 @@ pub async fn first_request(mut requests: Messages) -> Result<Bytes, Status> {
 fn count_request(call: &EtcdCall, request: &[u8]) {
     let calls = &call.etcd.groups.main.local().metrics.calls;
     calls.received_bytes.inc_by(request.len() as u64);
+    call.count_request();
 }
 
 fn decode<Q: Message + Default>(call: &EtcdCall, request: Bytes) -> Result<Q, Status> {

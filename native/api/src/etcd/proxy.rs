@@ -43,11 +43,7 @@ pub(super) async fn forward(
 ) -> Result<Responses, Status> {
     let (upstream, responses) = call.submit(&Connect { call: &call, path }).await?;
     let may_write = call.method.proxied == Proxied::Write;
-    let sending = send(
-        requests,
-        upstream,
-        call.group.node.request_limits.value_bytes,
-    );
+    let sending = send(call.clone(), requests, upstream);
     let responses = until(sending, receive(responses, may_write));
     Ok(match call.method.proxied {
         Proxied::Finish | Proxied::Write => responses,
@@ -82,8 +78,10 @@ fn metadata(call: &EtcdCall, caller: &Caller) -> HeaderMap {
 
 /// Passes the client's messages on to the replica. Returns only if a message is invalid, with the
 /// status that ends the call.
-async fn send(mut requests: Messages, mut upstream: channel::Requests, max_bytes: usize) -> Status {
+async fn send(call: EtcdCall, mut requests: Messages, mut upstream: channel::Requests) -> Status {
+    let max_bytes = call.group.node.request_limits.value_bytes;
     while let Some(message) = requests.next().await {
+        call.count_request();
         match message {
             Ok(message) if message.len() > max_bytes => {
                 return Limit::RequestSize.reject(TOO_LARGE);

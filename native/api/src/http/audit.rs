@@ -112,6 +112,7 @@ pub(crate) fn actions(
         Route::Txn | Route::RevokeLease => return Some(Vec::new()),
         Route::Backup => Action::backup(),
         Route::ChangeAccess => Action::new("change users or roles"),
+        Route::ApplyAccess => Action::access_file(query()?.flag("dry_run").ok()?),
         Route::ChangeMembers => Action::new("change the members"),
         Route::RemoveMember => Action::new("remove a member"),
         Route::ReserveId => Action::new("reserve a node ID"),

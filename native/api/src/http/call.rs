@@ -14,6 +14,7 @@ use raftwerk_node::access::Caller;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::routes::Route;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// An HTTP request whose body has been read.
@@ -134,6 +135,10 @@ impl Requester for HttpCall {
 
     fn credentials(&self) -> Credentials {
         checks::credentials(self.route, &self.headers, self.remote.as_deref())
+    }
+
+    fn address(&self) -> Option<IpAddr> {
+        self.remote.as_ref().map(|remote| remote.address.ip())
     }
 
     fn origin(&self) -> RequestContext<'_> {

@@ -16,7 +16,9 @@ use ValueType::{
     Signed, SignedOr, Star, Text, Type,
 };
 use raftwerk_kv::MAX_KEY_BYTES;
-use raftwerk_wire::access::{AccessChange, AccessList, Login, Token};
+use raftwerk_wire::access::{
+    AccessChange, AccessDifferences, AccessFile, AccessList, Login, Token,
+};
 use raftwerk_wire::client::health::{AlarmList, Compaction};
 use raftwerk_wire::client::{
     ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
@@ -28,6 +30,7 @@ use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::ranges::{RangeChange, RangePlan, RangesView};
 use raftwerk_wire::recording::ClusterRecording;
 use raftwerk_wire::routes::{RangeHeader, Route};
+use raftwerk_wire::top::Top;
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use raftwerk_wire::watch::{EVENT_STREAM, WatchUpdate};
 use serde_json::{Value, json};
@@ -52,6 +55,8 @@ const LOCAL_READ_MODES: ValueType = OneOf(&["follower", "quorum", "stale"]);
 #[derive(OpenApi)]
 #[openapi(components(schemas(
     AccessChange,
+    AccessDifferences,
+    AccessFile,
     AccessList,
     BrowsePage,
     AlarmList,
@@ -77,6 +82,7 @@ const LOCAL_READ_MODES: ValueType = OneOf(&["follower", "quorum", "stale"]);
     Step,
     StepResult,
     Token,
+    Top,
     TransferTo,
     Transferred,
     Txn,
@@ -353,6 +359,18 @@ const PAST: &[Parameter] = &[
     ("min_age_ms", "query", Number, "End this many milliseconds ago; requires `max_age_ms`"),
 ];
 
+#[rustfmt::skip]
+const APPLY: &[Parameter] = &[
+    ("prune", "query", Flag, "Also remove what the file lacks"),
+    ("dry_run", "query", Flag, "Check the file and list the differences, but change nothing"),
+];
+
+#[rustfmt::skip]
+const TOP: &[Parameter] = &[
+    ("prefix", "query", Text, "List the folders inside this prefix"),
+    ("limit", "query", Positive, "Rows per list, up to 100. Defaults to 20"),
+];
+
 const FIGURES: &[Parameter] = &[(
     "seconds",
     "query",
@@ -396,8 +414,9 @@ const fn operation(route: Route) -> Option<Operation> {
         Route::OpenSession => ("openSession", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
         Route::CloseSession => ("closeSession", "Close a session", &[SESSION], None, 204, None),
         Route::CreateToken => ("createToken", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),
-        Route::GetAccess => ("getAccess", "List users and roles", &[], None, 200, Some(Type("AccessList"))),
-        Route::ChangeAccess => ("changeAccess", "Change users and roles", &[], Some(Type("AccessChange")), 204, None),
+        Route::GetAccess => ("getAccess", "List users, roles and limits", &[], None, 200, Some(Type("AccessList"))),
+        Route::ChangeAccess => ("changeAccess", "Change users, roles and limits", &[], Some(Type("AccessChange")), 204, None),
+        Route::ApplyAccess => ("applyAccess", "Make users, roles and limits match a file", APPLY, Some(Type("AccessFile")), 200, Some(Type("AccessDifferences"))),
         Route::Status => ("getStatus", "Get this node's view of the cluster", &[], None, 200, Some(Type("Status"))),
         Route::ListMembers => ("listMembers", "List the members", &[], None, 200, Some(Type("MemberList"))),
         Route::ChangeMembers => ("changeMembers", "Change the membership", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
@@ -408,6 +427,7 @@ const fn operation(route: Route) -> Option<Operation> {
         Route::PlanRanges => ("planRangeChange", "Validate a range change without applying it", &[], Some(Type("RangeChange")), 200, Some(Type("RangePlan"))),
         Route::Recording => ("downloadRecording", "Download a recording of the last ten minutes", PAST, None, 200, Some(Type("ClusterPast"))),
         Route::Statistics => ("getStatistics", "Get the statistics shown in the console", FIGURES, None, 200, Some(Type("Figures"))),
+        Route::Top => ("getTop", "List the busiest clients and the largest folders", TOP, None, 200, Some(Type("Top"))),
         Route::Chaos => ("injectFault", "Inject a fault (requires `--enable-chaos`)", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
         Route::OpenApi => ("getOpenApi", "Get this API as an OpenAPI 3.1 document", &[], None, 200, Some(Any)),
         Route::Metrics => ("getMetrics", "Get Prometheus metrics", &[], None, 200, Some(Text)),

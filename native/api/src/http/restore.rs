@@ -262,7 +262,7 @@ fn bad_chunk(cause: impl Display) -> ApiError {
 
 /// Activates the backup's users just before `finish`, the encoded last step, makes the keys
 /// visible. The keys are thus never unprotected. If that would disable authentication, the cluster
-/// keeps its current users instead.
+/// keeps its current users instead, and takes only the byte limits.
 async fn adopt_users(
     main: &GroupHandle,
     caller: &Caller,
@@ -286,6 +286,11 @@ async fn adopt_users(
         settings.access.permissions(caller)?.root()?;
         if users.enabled || !settings.access.enabled {
             settings.access = users.clone();
+        } else {
+            settings
+                .access
+                .byte_limits
+                .extend(users.byte_limits.clone());
         }
         Ok(())
     })

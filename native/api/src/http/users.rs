@@ -50,12 +50,15 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     Ok(json(StatusCode::OK, &listing(&settings.access)))
 }
 
-fn listing(access: &Access) -> AccessList {
-    let to_wire = |permission: &Permission| KeyPermission {
+pub(super) fn to_wire(permission: &Permission) -> KeyPermission {
+    KeyPermission {
         right: permission.right,
         key: key_text(&permission.key).into(),
         end: key_text(&permission.end).into(),
-    };
+    }
+}
+
+fn listing(access: &Access) -> AccessList {
     let users = access.users.iter();
     let roles = access.roles.iter();
     let users = users.map(|(name, user)| (name.clone(), Vec::from_iter(user.roles.clone())));
@@ -65,6 +68,8 @@ fn listing(access: &Access) -> AccessList {
         enabled: access.enabled,
         users: users.collect(),
         roles: roles.collect(),
+        byte_limits: access.byte_limits.clone(),
+        watch_limits: access.watch_limits.clone(),
     }
 }
 
@@ -121,6 +126,10 @@ pub async fn change(
             let (key, end) = interval(key, prefix);
             Change::RevokePermission(role, key, end)
         }
+        AccessChange::LimitBytes { prefix, bytes } => Change::LimitBytes(prefix, Some(bytes)),
+        AccessChange::UnlimitBytes { prefix } => Change::LimitBytes(prefix, None),
+        AccessChange::LimitWatches { role, watches } => Change::LimitWatches(role, Some(watches)),
+        AccessChange::UnlimitWatches { role } => Change::LimitWatches(role, None),
     };
     if let Some(entry) = &audit {
         entry.set_actions(vec![Action::access(
@@ -134,7 +143,7 @@ pub async fn change(
 }
 
 /// Key and end of a permission, as `etcdctl` would send them.
-fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
     match Keys::prefix(key.as_bytes()) {
         _ if !prefix => (key.into(), Vec::new()),
         Keys::Between(_, end) => (key.into(), end.to_vec()),

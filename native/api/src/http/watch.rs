@@ -172,6 +172,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         from_now: after.is_none(),
         range_check,
         stream_bytes: STREAM_BYTES,
+        address: call.address(),
     };
     let (subscription, served) = subscribe
         .execute(&Context {

@@ -276,13 +276,16 @@ fn store_problem(node: &LocalNode, name: &str, store: &Progress) -> Option<Healt
     // its last step yet.
     let problem = if store.is_restoring() && store.is_leader() {
         HealthProblem::unfinished_restore(name)
-    } else if node.quota_bytes.is_some_and(|quota| store.bytes() >= quota) {
+    } else if node.quota_bytes.is_some_and(|quota| store.bytes() >= quota)
+        || store.has_rejected_for_quota()
+    {
         Critical
             .problem(
                 "quota_exceeded",
                 &format!("{name} has reached --quota-bytes, so new data is rejected"),
                 &format!(
-                    "Delete keys and run `raftwerk compact --range {name}`, or raise the quota."
+                    "Find its largest folders with `raftwerk top`. Delete keys and run \
+                     `raftwerk compact --range {name}`, or raise the quota."
                 ),
             )
             .in_range(name)

@@ -12,7 +12,7 @@ pub struct LimitOptions {
     /// Storage quota per Raft group, including history. New data is rejected above it
     /// [default: 0, no limit].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
-    quota_bytes: Option<u64>,
+    pub quota_bytes: Option<u64>,
     /// Memory limit. When this node reaches 80% of it, the cluster rejects new data. 0 disables the
     /// limit [default: the cgroup limit, or the host's memory].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]

@@ -20,14 +20,17 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_net::budget::{response, share};
 use raftwerk_net::guard::{Guard, record_if_blocked, record_rejection};
 use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
-use raftwerk_net::listener::is_reserved_for;
+use raftwerk_net::listener::{is_relayed, is_reserved_for};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_net::route;
-use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
+use raftwerk_net::tls::Remote;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_FORWARDED, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::routes::{self, ClusterId, Freshness, Policy, Route};
 use std::future::poll_fn;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
@@ -230,6 +233,20 @@ fn check_cluster(node: &LocalNode, route: Route, request: &Request<Body>) -> Res
     }
 }
 
+/// The address of a request that counts for its client. Those of nodes, probes and the console's
+/// statistics do not, and the etcd API counts its own.
+fn client_address(route: Route, request: &Request<Body>) -> Option<IpAddr> {
+    let headers = request.headers();
+    if route.policy().queue == routes::Queue::Reserved
+        || !route.is_native()
+        || headers.contains_key(HEADER_FORWARDED)
+        || is_relayed(headers)
+    {
+        return None;
+    }
+    Some(request.extensions().get::<Arc<Remote>>()?.address.ip())
+}
+
 /// Authenticates a request, waits for its permits, validates its parameters and runs its handler.
 async fn admit(
     state: &HttpState,
@@ -237,9 +254,20 @@ async fn admit(
     mut request: Request<Body>,
     handler: impl FnOnce(Route, Request<Body>) -> BoxFuture<'static, Response<Body>>,
 ) -> HttpResult {
+    let address = client_address(route, &request);
+    let count = |caller: Option<&Caller>| {
+        if address.is_some() {
+            let caller = caller.unwrap_or(&Caller::Anonymous);
+            state.node.clients.count_request(caller, address);
+        }
+    };
     // Authenticate before taking a permit, because password hashing may queue for a long time.
     if state.needs_authentication(route, &request) {
-        request = Box::pin(checks::authenticate(&state.users, route, request)).await?;
+        let authenticated = Box::pin(checks::authenticate(&state.users, route, request)).await;
+        request = authenticated.inspect_err(|_| count(None))?;
+        count(request.extensions().get());
+    } else {
+        count(None);
     }
     let mut _permits = None;
     let mut has_waited = false;

@@ -208,7 +208,7 @@ async fn copy_with(
 /// Serializes users and roles for a backup. Omits the token secret, with which a reader could forge
 /// tokens.
 pub(crate) fn users(mut access: Access) -> Vec<u8> {
-    if access.users.is_empty() && access.roles.is_empty() {
+    if access.users.is_empty() && access.roles.is_empty() && access.byte_limits.is_empty() {
         return Vec::new();
     }
     access.secret = Secret::default();

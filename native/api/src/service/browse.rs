@@ -205,15 +205,19 @@ pub async fn page(
     scan_copy(group, origin, path, &keys, size, || {
         // With authentication, list only the parts of `keys` that the user may read.
         let mut readable = vec![keys.clone()];
+        let prefix = Keys::prefix(&listing.prefix);
+        let mut readable_in_prefix = vec![prefix.clone()];
         let mut restricted = false;
         group.node.authorize(origin.caller, |permissions| {
             restricted = permissions.keys(PermissionType::Read, &keys).is_err();
             readable = permissions.readable(&keys);
+            readable_in_prefix = permissions.readable(&prefix);
             Ok(())
         })?;
         let node = Arc::clone(&group.node);
+        let keys = keys.clone();
         Ok(move |store: &Store| {
-            let page = match listing.measures {
+            let mut page = match listing.measures {
                 true => scan::measure(
                     store,
                     &readable,
@@ -222,6 +226,13 @@ pub async fn page(
                 ),
                 false => scan::page(store, &readable, &listing),
             };
+            scan::add_bytes(
+                &mut page,
+                store,
+                &listing.prefix,
+                &keys,
+                &readable_in_prefix,
+            );
             BrowsePage { restricted, ..page }
         })
     })

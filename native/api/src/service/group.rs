@@ -34,7 +34,7 @@ pub use origin::{RequestContext, Served};
 pub use proxy::check_proxied_size;
 pub use reads::{Located, STALE_READ};
 pub use results::FromResult;
-pub use settings::{pre_write_error, settings_too_large};
+pub use settings::{pre_write_error, settings_conflict, settings_too_large};
 pub use status::unresponsive;
 
 use super::local_node::LocalNode;

@@ -1,9 +1,12 @@
 //! The node-wide state that the API shares across all Raft groups.
 
+use super::access_queue::AccessQueue;
 use super::backup::pins::Pins;
 use super::backup::{BackupSchedule, Backups};
+use super::clients::Clients;
 use super::permits::NodePermits;
 use super::startup::Startup;
+use super::versions::AnnouncedVersions;
 use crate::auth::audit::AuditLog;
 use crate::auth::login::has_changed_password;
 use crate::forwarding::connection_pool::ConnectionPool;
@@ -65,6 +68,9 @@ pub struct LocalNode {
     /// The store copies that this node retains for cluster-wide backups.
     pub pins: Arc<Pins>,
     pub permits: NodePermits,
+    pub clients: Clients,
+    pub access_queue: AccessQueue,
+    pub versions: AnnouncedVersions,
     pub own_url: PeerUrl,
     pub peers: Arc<Peers>,
     /// The settings of the cluster, as far as this node knows them.
@@ -94,7 +100,7 @@ pub struct LocalNode {
     pub confirmed_for: Span,
     /// The conditions that a node has to meet once after its start, before it reports itself ready.
     pub startup: Startup,
-    /// The store size above which a write raises the NOSPACE alarm.
+    /// The size of a store above which it accepts no new data.
     pub quota_bytes: Option<u64>,
     /// Request size limits. A whole request may be no larger than the largest value.
     pub request_limits: Limits,
@@ -127,6 +133,9 @@ impl LocalNode {
             }),
             pins: Arc::new(Pins::new(&shared.node)),
             permits: NodePermits::default(),
+            clients: Clients::default(),
+            access_queue: AccessQueue::default(),
+            versions: AnnouncedVersions::default(),
             problems: watch::Sender::default(),
             findings: watch::Sender::default(),
             disk_demand: watch::Sender::default(),

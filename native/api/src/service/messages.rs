@@ -80,6 +80,10 @@ pub enum ForwardedOperation {
     Digest(DigestRequest),
     /// Returns the node of the group's leader, if the receiver can relay requests to it.
     FindLeader,
+    /// Measures this prefix and its largest folders.
+    Folders(raftwerk_kv::Payload),
+    /// Does nothing. A release without byte and watch limits rejects it as unknown.
+    KeepsLimits,
 }
 
 impl EncodeHead for ForwardedHead {
@@ -105,6 +109,7 @@ impl ForwardedOperation {
             | KeepAlive(_)
             | LeaseToChange(_)
             | FindLeader
+            | KeepsLimits
             | Change(_)
             | Transfer(_) => TrafficClass::Small,
             Write { paged: true } => TrafficClass::PagedWrites,
@@ -116,6 +121,7 @@ impl ForwardedOperation {
             | Backup(..)
             | Midpoint(_)
             | Usage(_)
+            | Folders(_)
             | Digest(_)
             | CompactionSteps(_) => TrafficClass::LargeReads,
         }

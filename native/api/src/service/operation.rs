@@ -6,6 +6,7 @@ use crate::service::groups::{GroupRouter, Scope};
 use futures_util::future::BoxFuture;
 use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The sender of a request, in any protocol.
@@ -18,6 +19,9 @@ pub(crate) trait Requester: Sync {
 
     /// Used to authenticate again if the caller was identified by outdated settings.
     fn credentials(&self) -> Credentials;
+
+    /// The address that the request came from.
+    fn address(&self) -> Option<IpAddr>;
 }
 
 /// This node itself, which has all permissions.
@@ -34,6 +38,10 @@ impl Requester for Internal<'_> {
 
     fn credentials(&self) -> Credentials {
         Credentials::None
+    }
+
+    fn address(&self) -> Option<IpAddr> {
+        None
     }
 }
 
@@ -93,6 +101,11 @@ pub(crate) trait Operation: Sync + Sized {
     fn response_bytes(_reply: &Self::Reply) -> usize {
         0
     }
+
+    /// The size of the keys and values that it has put.
+    fn written_bytes(&self, _reply: &Self::Reply) -> usize {
+        0
+    }
 }
 
 /// An operation with its type erased, so that the request path is compiled once.
@@ -102,6 +115,7 @@ pub(super) trait AnyOperation: Send {
     fn confirmation(&self) -> Confirmation;
     /// Stores the reply, and returns [`Operation::response_bytes`].
     fn execute<'a>(&'a mut self, cx: &'a Context<'a>) -> BoxFuture<'a, Result<usize, ApiError>>;
+    fn written_bytes(&self) -> usize;
 }
 
 /// An operation, and the slot that receives its reply.
@@ -128,6 +142,12 @@ impl<O: Operation> AnyOperation for WithReply<'_, O, O::Reply> {
             let reply = self.operation.execute(cx).await?;
             Ok(O::response_bytes(self.reply.insert(reply)))
         })
+    }
+
+    fn written_bytes(&self) -> usize {
+        self.reply
+            .as_ref()
+            .map_or(0, |reply| self.operation.written_bytes(reply))
     }
 }
 

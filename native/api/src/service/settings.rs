@@ -1,13 +1,16 @@
 //! Reads and changes the cluster settings, which `main` holds.
 
-use super::{Context, Operation};
+use super::versions::check_members_keep_limits;
+use super::{Context, Operation, access_queue};
 use crate::limits::LIST_BYTES;
-use crate::service::group::RequestContext;
+use crate::service::group::{RequestContext, settings_too_large};
 use crate::service::groups::GroupRouter;
 use futures_util::future::join_all;
 use raftwerk_channels::clock;
+use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::{Access, Change, ROOT};
+use raftwerk_node::access::{Change, Desired, Difference};
+use raftwerk_node::access_batch::{self, AccessRequest, Edit, Rejection};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::ids::GroupId;
@@ -37,7 +40,7 @@ impl<T: Send, E: Send> Operation for ChangeSettings<'_, T, E> {
     }
 }
 
-/// Changes users or roles, if the caller is root in the settings that are being replaced.
+/// Changes users, roles or limits, if the caller is root in the settings that are being replaced.
 pub struct ChangeAccess(pub Change);
 
 impl Operation for ChangeAccess {
@@ -48,53 +51,81 @@ impl Operation for ChangeAccess {
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        cx.group.check_not_diverged()?;
-        let change = |settings: &mut Settings| {
-            let access = &mut settings.access;
-            access.permissions(cx.origin.caller)?.root()?;
-            let may_need_cert = cx.group.node.accepts_client_certs || root_needs_cert(access);
-            access.change(self.0.clone())?;
-            if root_needs_cert(access) && !may_need_cert {
-                return Err(Rejection::Lockout);
-            }
-            Ok(())
-        };
-        let result = match ChangeSettings(&change).execute(cx).await? {
-            Ok(()) => Ok(()),
-            Err(Rejection::Invalid(err)) => Err(err),
-            Err(Rejection::Lockout) => {
-                let message = "this would lock out the administrator: no user with the root role would \
-                    have a password, and this node has no --client-ca. Nothing was changed; first run \
-                    `raftwerk access set-password root -`";
-                return Err(ApiError::new(ErrorKind::NotPossible, message));
-            }
-        };
-        if result.is_ok() && matches!(self.0, Change::Enable(_)) {
+        let request = prepare(cx, Edit::Change(self.0.clone())).await?;
+        match access_queue::submit(cx.group, request).await? {
+            Ok(_) => {}
+            Err(Rejection::Invalid(err)) => return Ok(Err(err)),
+            Err(rejection) => return Err(rejection_error(rejection)),
+        }
+        if matches!(self.0, Change::Enable(_)) {
             cx.groups.announce_authentication().await;
         }
-        Ok(result)
+        Ok(Ok(()))
     }
 }
 
-/// Why an access change is not stored.
-enum Rejection {
-    Invalid(AccessError),
-    Lockout,
+/// Makes users, roles and limits match a file, as one change.
+pub struct ApplyAccess {
+    pub file: Arc<Desired>,
+    /// Check the change and report its differences, but do not store it.
+    pub is_dry_run: bool,
 }
 
-impl From<AccessError> for Rejection {
-    fn from(err: AccessError) -> Rejection {
-        Rejection::Invalid(err)
+impl Operation for ApplyAccess {
+    type Reply = Vec<Difference>;
+
+    fn is_cluster_wide(&self) -> bool {
+        true
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        cx.group.fetch_latest_settings().await?;
+        let request = prepare(cx, Edit::File(Arc::clone(&self.file))).await?;
+        let result = if self.is_dry_run {
+            let settings = cx.group.node.settings();
+            let accepts_certs = cx.group.node.accepts_client_certs;
+            let applied = background::run(move || {
+                let (_, mut results) = access_batch::apply(&settings, &[request], accepts_certs);
+                results.remove(0)
+            });
+            applied.await?
+        } else {
+            access_queue::submit(cx.group, request).await?
+        };
+        result.map_err(rejection_error)
     }
 }
 
-/// Whether a client certificate is the only way to act with the root role.
-fn root_needs_cert(access: &Access) -> bool {
-    let mut administrators = access
-        .users
-        .values()
-        .filter(|user| user.roles.contains(ROOT));
-    access.enabled && administrators.all(|user| user.password.is_none())
+/// Makes the checks that need no place in the queue.
+async fn prepare(cx: &Context<'_>, edit: Edit) -> Result<AccessRequest, ApiError> {
+    cx.group.check_not_diverged()?;
+    if edit.sets_limit(&cx.group.node.settings().access) {
+        Box::pin(check_members_keep_limits(cx.groups)).await?;
+    }
+    let caller = cx.origin.caller.clone();
+    Ok(AccessRequest { caller, edit })
+}
+
+fn rejection_error(rejection: Rejection) -> ApiError {
+    match rejection {
+        Rejection::Invalid(err) => err.into(),
+        Rejection::InvalidFile(reason) => ApiError::new(
+            ErrorKind::BadChange,
+            format!("{reason}. Nothing was changed"),
+        ),
+        Rejection::Lockout => {
+            let message = "this would lock out the administrator: no user with the root role would \
+                have a password, and this node has no --client-ca. Nothing was changed; first run \
+                `raftwerk access set-password root -`";
+            ApiError::new(ErrorKind::NotPossible, message)
+        }
+        Rejection::CallerLockout => {
+            let message = "this would take the root role from you. Nothing was changed; list your \
+                user with that role in the file, or apply it as the user root";
+            ApiError::new(ErrorKind::NotPossible, message)
+        }
+        Rejection::TooLarge => settings_too_large(),
+    }
 }
 
 impl GroupRouter {

@@ -120,4 +120,10 @@ impl Operation for LargeWrite<'_> {
             Err(too_expensive) => Ok(Err(too_expensive)),
         }
     }
+
+    fn written_bytes(&self, reply: &Self::Reply) -> usize {
+        reply
+            .as_ref()
+            .map_or(0, |applied| self.write.written_bytes(applied))
+    }
 }

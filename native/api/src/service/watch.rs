@@ -1,6 +1,7 @@
 //! Watches, for every protocol. Events leave a [`Subscription`] only after it has rechecked the caller's
 //! permissions, by settings that are at least as new as the events, and that its group still owns the keys.
 
+use super::clients::WatchEntry;
 use super::watch_memory::WatchReservation;
 use super::{Context, KEY_BYTES, Operation, Scan};
 use crate::limits::{WATCH_BATCH_BYTES, WATCH_BATCH_EVENTS};
@@ -15,6 +16,7 @@ use raftwerk_net::rejections::Limit;
 use raftwerk_net::time_slice;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::access::PermissionType;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Opens a watch at the local replica.
@@ -30,6 +32,8 @@ pub struct Subscribe {
     pub range_check: RangeCheck,
     /// The memory of the watch's stream, unless another watch is charged for it.
     pub stream_bytes: u64,
+    /// The client's address, under which the watch is counted if it has no user.
+    pub address: Option<IpAddr>,
 }
 
 impl Operation for Subscribe {
@@ -73,14 +77,27 @@ impl Operation for Subscribe {
         };
         let found = group.read_checked(cx.origin, self.path, query).await?;
         let (opened, served) = found.typed::<Result<Watcher, Compacted>>().split();
-        Ok(served.with(opened.map(|watcher| Subscription {
+        let watcher = match opened {
+            Ok(watcher) => watcher,
+            Err(compacted) => return Ok(served.with(Err(compacted))),
+        };
+        let caller = cx.origin.caller;
+        let access = &group.node.settings().access;
+        let entry = group
+            .node
+            .clients
+            .add_watch(access, caller, self.address, &watcher)?;
+        // Only from now on does a change of permissions wake the watch.
+        check_may_watch(group, caller, range_check, keys)?;
+        Ok(served.with(Ok(Subscription {
             group: Arc::clone(group),
-            caller: cx.origin.caller.clone(),
+            caller: caller.clone(),
             watcher,
             range_check,
             permission_path: self.permission_path,
             unchecked: None,
             _memory: memory,
+            _entry: entry,
         })))
     }
 }
@@ -116,6 +133,7 @@ pub struct Subscription {
     /// An update that was read, and waits for its permission check.
     unchecked: Option<Update>,
     _memory: WatchReservation,
+    _entry: WatchEntry,
 }
 
 /// The events for one response.
@@ -150,15 +168,12 @@ impl Subscription {
 
     /// Waits for the next update. This is cancel safe.
     pub async fn next(&mut self) -> Result<Update, WatchError> {
-        let update = match self.unchecked.take() {
-            Some(update) => update,
-            None => self.watcher.next().await.map_err(WatchError::Compacted)?,
-        };
-        // Keep the update in `self` during the check, so that cancelling this call does not lose
-        // it.
-        let revision = self.unchecked.insert(update).revision;
-        self.check_access(revision).await?;
-        Ok(self.unchecked.take().expect("the update was just stored"))
+        loop {
+            if let Some(update) = self.try_next().await? {
+                return Ok(update);
+            }
+            self.watcher.woken().await;
+        }
     }
 
     /// Reads the events that are ready, up to the batch limits.

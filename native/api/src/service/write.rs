@@ -5,8 +5,8 @@ use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::wrong_range;
 use raftwerk_channels::call::TrafficClass;
 use raftwerk_kv::{
-    Command, CommandResult, Detail, IMPORT_VERSION, Keys, Request, SessionTag, Store, StoreError,
-    keys_of,
+    Command, CommandResult, Detail, IMPORT_VERSION, Keys, OperationResult, Request, SessionTag,
+    Store, StoreError, Transaction, keys_of,
 };
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -182,6 +182,47 @@ impl Operation for Write {
     ) -> impl Future<Output = Result<AppliedWrite, ApiError>> + Send {
         self.propose(cx, self.response_bytes)
     }
+
+    fn written_bytes(&self, applied: &AppliedWrite) -> usize {
+        match (&self.request.command, &applied.result) {
+            (Command::Put { key, value }, CommandResult::Put { .. })
+            | (
+                Command::CompareAndSet {
+                    key,
+                    value: Some(value),
+                    ..
+                },
+                CommandResult::Compared {
+                    succeeded: true, ..
+                },
+            ) => key.len() + value.len(),
+            (
+                Command::Transaction(transaction),
+                CommandResult::Transaction {
+                    succeeded, results, ..
+                },
+            ) => put_bytes(transaction, *succeeded, results),
+            _ => 0,
+        }
+    }
+}
+
+/// The size of the puts that a transaction has executed.
+fn put_bytes(transaction: &Transaction, succeeded: bool, results: &[OperationResult]) -> usize {
+    use raftwerk_kv::Operation as Step;
+    let branch = if succeeded {
+        &transaction.success
+    } else {
+        &transaction.failure
+    };
+    let sizes = branch.iter().zip(results).map(|executed| match executed {
+        (Step::Put(put), _) => put.key.len() + put.value.as_ref().map_or(0, |value| value.len()),
+        (Step::Transaction(inner), OperationResult::Transaction { succeeded, results }) => {
+            put_bytes(inner, *succeeded, results)
+        }
+        _ => 0,
+    });
+    sizes.sum()
 }
 
 /// Whether the write with this `tag` continues a session of `main`, and so may have executed there

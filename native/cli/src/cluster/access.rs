@@ -235,6 +235,7 @@ mod tests {
             enabled: false,
             users: [].into(),
             roles: [("r".to_string(), permissions.into())].into(),
+            ..AccessList::default()
         };
         assert_eq!(
             render(&list),

@@ -14,7 +14,7 @@ async fn both_apis_explain_the_limit_and_a_deletion_makes_space() {
     };
     let add_role = access(json!({"do": "add_role", "role": "r"}));
     send_ok(&cluster, follower, ANONYMOUS, &add_role).await;
-    for number in 0..12 {
+    for number in 0..11 {
         send_ok(&cluster, follower, ANONYMOUS, &permit(number)).await;
     }
     let before = send_ok(&cluster, follower, ANONYMOUS, "GET /v1/access").await;

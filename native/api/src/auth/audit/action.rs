@@ -128,7 +128,24 @@ impl Action {
             Change::RevokePermission(role, key, end) => {
                 format!("forbid role {} {}", quoted(role), interval(key, end))
             }
+            Change::LimitBytes(prefix, Some(bytes)) => {
+                format!("limit the prefix {} to {bytes} bytes", quoted(prefix))
+            }
+            Change::LimitBytes(prefix, None) => {
+                format!("remove the byte limit of the prefix {}", quoted(prefix))
+            }
+            Change::LimitWatches(role, Some(watches)) => {
+                format!("limit role {} to {watches} watches", quoted(role))
+            }
+            Change::LimitWatches(role, None) => {
+                format!("remove the watch limit of role {}", quoted(role))
+            }
         })
+    }
+
+    pub fn access_file(is_dry_run: bool) -> Action {
+        let verb = if is_dry_run { "preview" } else { "apply" };
+        Action::new(format!("{verb} a file of users and roles"))
     }
 
     pub fn members(request: &ChangeRequest) -> Action {

@@ -18,6 +18,7 @@ use raftwerk_kv::{Keys, Store};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::metrics::{LEASE_KEYS, LeaseMetrics, MAX_COUNTED, MAX_LISTED, NodeMetrics};
+use raftwerk_wire::top::ClientLoad;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,8 +28,6 @@ use tokio::time::timeout;
 const CLOCK_TOLERANCE_MS: u64 = 2_000;
 /// The same for link changes, which are compared between nodes at a finer scale than samples.
 const LINK_CLOCK_TOLERANCE_MS: u64 = 250;
-/// The maximum number of watches examined per store.
-const MAX_EXAMINED_WATCHES: usize = 1_000;
 
 /// The typical size of a sample's JSON, without its groups.
 const SAMPLE_JSON_BYTES: usize = 320;
@@ -55,8 +54,10 @@ pub struct NodeStats {
     pub lease_count: u64,
     /// The first [`MAX_LISTED`] of those leases.
     pub leases: Vec<LeaseMetrics>,
-    /// The number of watches on each key, prefix or interval.
+    /// The number of watches on each of the most watched keys, prefixes or intervals.
     pub watched: BTreeMap<String, u64>,
+    /// The totals of its busiest clients, if they were requested. 0.11.0 sends none.
+    pub clients: Option<Vec<ClientLoad>>,
 }
 
 impl NodeStats {
@@ -99,7 +100,7 @@ impl NodeStats {
     }
 }
 
-/// `GET /v1/cluster/figures?seconds=`, which only nodes send.
+/// `GET /v1/cluster/figures?seconds=&clients=`, which only nodes send.
 pub async fn node_stats_handler(
     State(sampler): State<Arc<Sampler>>,
     request: Request<Body>,
@@ -108,6 +109,13 @@ pub async fn node_stats_handler(
     let _permit = permit(&sampler.node.permits.peer_stats)?;
     // Only a caller that may see the names of keys gets the leases and watched keys.
     let with_names = sampler.root_caller(&call).await.is_some();
+    if call.parameters()?.flag("clients")? {
+        let stats = NodeStats {
+            clients: with_names.then(|| sampler.node.clients.totals()),
+            ..NodeStats::default()
+        };
+        return large_json(/* expected_bytes */ 0, move || stats).await;
+    }
     let stats = sampler
         .local_stats(wanted_seconds(&call)?, with_names)
         .await?;
@@ -173,14 +181,16 @@ impl Sampler {
             Vec::from_iter(ranges.filter_map(|range| self.groups.with_replica(range.group)));
         for group in [&self.groups.main].into_iter().chain(&replicas) {
             stats.node.watches += group.local().metrics.watches.get();
-            if with_names {
-                add_watched(group, &mut stats);
-            }
             // Only a range's leader reports its leases, so that each is listed once. The node that
             // collects the statistics adds the leases of `main` (`range` is `None`) itself.
             let leads = group.leader.borrow().leader == Some(self.node.id);
             if with_names && leads && group.range.is_some() {
                 add_leases(group, &mut stats).await;
+            }
+        }
+        if with_names {
+            for (keys, count) in self.node.clients.most_watched(MAX_LISTED) {
+                *stats.watched.entry(label(&keys)).or_default() += count;
             }
         }
         let changes = self.node.peers.links.changes();
@@ -198,22 +208,6 @@ impl Sampler {
         let first = (stats.sent / 1_000).saturating_sub(seconds);
         stats.samples = self.history().since(first);
         Ok(stats)
-    }
-}
-
-/// Counts the watches of one store by their keys.
-fn add_watched(group: &GroupHandle, stats: &mut NodeStats) {
-    for keys in group
-        .local()
-        .inbox
-        .progress()
-        .watches()
-        .keys(MAX_EXAMINED_WATCHES)
-    {
-        let label = label(&keys);
-        if stats.watched.len() < MAX_LISTED || stats.watched.contains_key(&label) {
-            *stats.watched.entry(label).or_default() += 1;
-        }
     }
 }
 

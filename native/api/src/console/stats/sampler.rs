@@ -93,6 +93,7 @@ impl Sampler {
                 sleep(Duration::from_millis(1_000 - Timestamp::now().date % 1_000)).await;
                 let sample = self.sample(&mut counters);
                 self.history().push(sample);
+                self.node.clients.end_second();
             }
         };
         join(sampling, self.measure_usage_periodically()).await;

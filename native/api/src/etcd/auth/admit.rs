@@ -44,7 +44,10 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
     {
         Ok(caller) => call.caller = caller,
         Err(_) if call.method.users == Freshness::PerWatch => {}
-        Err(error) => return Err(error.into()),
+        Err(error) => {
+            call.count_request();
+            return Err(error.into());
+        }
     }
     Ok(call)
 }

@@ -18,6 +18,8 @@ pub fn for_route(route: Route) -> Option<&'static str> {
         Route::OpenSession => SESSIONS,
         Route::CreateToken => TOKENS,
         Route::ChangeAccess => ACCESS,
+        Route::ApplyAccess => APPLY,
+        Route::Top => TOP,
         Route::ChangeMembers => MEMBERS,
         Route::ChangeRanges => RANGES,
         Route::Recording => PAST,
@@ -91,7 +93,8 @@ const BROWSE: &str = "\
 Reads a snapshot of the store, so it does not block writes. Results span ranges and include only
 keys that the user can read.
 
-- `show=folders` groups keys by the first `/` after the prefix.
+- `show=folders` groups keys by the first `/` after the prefix. A folder has `bytes` if the user can
+  read all of it.
 - `show=deleted` lists keys that were deleted since the last compaction and not recreated.
 - `show=size` lists nothing, and reports `size`.
 - A search scans up to 32 MiB per range, so even an empty page can have a `next` cursor.
@@ -148,7 +151,22 @@ const TOKENS: &str = "\
 The token is valid on all nodes and ranges. Returns 409 if authentication is disabled.";
 
 const ACCESS: &str = "\
-To grant a permission on all keys, use an empty `key` and set `prefix`.";
+To grant a permission on all keys, use an empty `key` and set `prefix`. Concurrent changes are queued,
+and each succeeds or fails alone.
+
+A limit cannot be set while a member runs 0.11.0. See docs/reference/limits.md for what limits count.";
+
+const APPLY: &str = "\
+Makes one atomic change. The body may have up to 8 MiB.
+
+- Without `prune`, it only adds, and replaces permission types and limits.
+- New users have no password. Passwords, `enabled`, the user `root` and the role `root` never change.
+- A role that the user `root` has is not removed.
+- Returns 409 if the caller would lose the `root` role.";
+
+const TOP: &str = "\
+Counts the HTTP, etcd and DNS requests of all nodes. Works without a leader, so sizes may be slightly
+stale. See docs/reference/limits.md for what is counted.";
 
 const MEMBERS: &str = "\
 A change that would lose quorum is rejected unless `force` is true.";

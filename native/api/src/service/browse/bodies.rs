@@ -29,7 +29,8 @@ pub struct Entry {
     /// Value in base64, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// Size of the full value in bytes.
+    /// Size of the full value in bytes. For a folder, the size of its keys and values, if the user
+    /// can read all of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
     /// The revision that created the key.
@@ -148,6 +149,9 @@ pub struct BrowsePage {
     /// Number of keys with the prefix, ignoring `contains`. With `show=deleted`, the number of
     /// deleted keys.
     pub keys: u64,
+    /// Size of the current keys and values with the prefix, if the user can read all of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
     /// Whether more results may follow. A search that reaches its scan limit can return a short or
     /// empty page.
     pub more: bool,
@@ -188,6 +192,9 @@ impl BrowsePage {
             let name = entry.name();
             if let Some(known) = all.get_mut(&name) {
                 known.keys = known.keys.map(|keys| keys + entry.keys.unwrap_or(0));
+                if known.keys.is_some() {
+                    known.bytes = sum(known.bytes, entry.bytes);
+                }
             } else if end.as_ref().is_none_or(|end| name <= *end) {
                 all.insert(name, entry);
             }
@@ -201,11 +208,20 @@ impl BrowsePage {
             [] => part.size,
             _ => self.size.zip(part.size).map(|(sum, part)| sum.and(part)),
         };
+        self.bytes = match self.revisions[..] {
+            [] => part.bytes,
+            _ => sum(self.bytes, part.bytes),
+        };
         self.keys += part.keys;
         self.restricted |= part.restricted;
         let revision = part.revision;
         self.revisions.push(RangeRevision { range, revision });
     }
+}
+
+/// A size is unknown if that of any part is.
+fn sum(bytes: Option<u64>, more: Option<u64>) -> Option<u64> {
+    Some(bytes? + more?)
 }
 
 /// Response to `GET /v1/versions`.

@@ -202,6 +202,29 @@ pub fn page(store: &Store, readable: &[Keys], listing: &Listing) -> BrowsePage {
     builder.page
 }
 
+/// Adds the bytes of a page's prefix and folders, as far as they lie in `keys`. `readable` has the
+/// parts of the whole prefix that the user may read. Anything that they do not cover gets no size.
+pub fn add_bytes(
+    page: &mut BrowsePage,
+    store: &Store,
+    prefix: &[u8],
+    keys: &Keys,
+    readable: &[Keys],
+) {
+    let bytes = |prefix: &[u8]| {
+        let folder = Keys::prefix(prefix);
+        // Permissions start at the smallest valid key.
+        let valid = folder.overlap(&Keys::From([0].into()))?;
+        let is_covered = |part: &Keys| part.overlap(&valid).as_ref() == Some(&valid);
+        let measure = || folder.overlap(keys).map_or(0, |part| store.bytes_in(&part));
+        readable.iter().any(is_covered).then(measure)
+    };
+    page.bytes = bytes(prefix);
+    for folder in page.items.iter_mut().filter(|entry| entry.keys.is_some()) {
+        folder.bytes = bytes(&folder.name());
+    }
+}
+
 /// Like [`page`], but only counts and measures the keys.
 pub fn measure(
     store: &Store,

@@ -8,15 +8,15 @@ use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::problem::ErrorKind;
 
 const FULL: &str = "the store has reached --quota-bytes, or a node is near its memory limit. \
-                    Nothing was done. Delete keys, then run `raftwerk compact` and \
-                    `raftwerk alarm disarm`";
+                    Nothing was done. Find the largest folders with `raftwerk top`, delete keys, \
+                    then run `raftwerk compact` and `raftwerk alarm disarm`";
 
 const CORRUPT: &str = "the CORRUPT alarm is active. Nothing was done. Replace any node with \
                        corrupt data, then run `raftwerk alarm disarm CORRUPT`";
 
 impl GroupHandle {
-    /// Checks that no alarm forbids the encoded write `request`. Raises the NOSPACE alarm if the
-    /// write would take the store above its quota.
+    /// Checks that no alarm forbids the encoded write `request`. Without ranges, raises the NOSPACE
+    /// alarm if the write would take the store above its quota.
     ///
     /// # Errors
     /// An alarm forbids the write, or the node has lost files or reached its quota or memory limit.

@@ -37,6 +37,7 @@ impl GroupHandle {
             call.settings = origin.unconfirmed_settings;
             // The node may hold the write back during a backup, or behind other large writes.
             call.is_throttled = true;
+            call.quota_bytes = self.node.quota_bytes;
             call.is_anonymous = origin.caller.is_anonymous();
             if origin.has_session {
                 // The session filters out duplicates, so the node may retry the write safely.

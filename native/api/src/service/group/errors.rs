@@ -40,7 +40,17 @@ impl GroupHandle {
                 rejection_error(err)
             }
             AttemptError::Replied(_) => unreachable!("the node treats other replies as successes"),
-            AttemptError::Reported(problem) => ApiError::from_problem(problem),
+            AttemptError::Reported(problem) => {
+                // A leader executes its writes itself, so this is its own check of the quota.
+                if problem.error_kind() == ErrorKind::NoSpace
+                    && self.is_leader()
+                    && let Some(replica) = &self.replica
+                {
+                    replica.inbox.progress().on_quota_rejection();
+                    Limit::Space.record();
+                }
+                ApiError::from_problem(problem)
+            }
             AttemptError::TimedOut if kind == RequestKind::Change => {
                 kind.outcome_unknown("the change timed out")
             }

@@ -5,7 +5,7 @@ use crate::limits::REQUEST_TIMEOUT;
 use crate::problems;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::CommandResult;
+use raftwerk_kv::{Command, CommandResult};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::problem::ErrorKind;
@@ -66,22 +66,34 @@ impl GroupHandle {
             if !change(&mut after) || after == *before {
                 return Ok(());
             }
-            // The command succeeds only if the stored settings are still those in `before`.
-            let command = after.to_command();
-            if command.validate().is_err() {
-                return Err(settings_too_large());
-            }
-            if let CommandResult::Compared {
-                succeeded: true, ..
-            } = self.execute(command).await?
-            {
+            if self.swap_settings(after.to_command()).await? {
                 return Ok(());
             }
         }
-        let message = "conflict with concurrent settings changes. Nothing was changed; try again \
-                   shortly";
-        Err(ApiError::new(ErrorKind::Overloaded, message))
+        Err(settings_conflict())
     }
+
+    /// Executes a [`Settings::to_command`]. Returns false if the settings have changed meanwhile.
+    pub async fn swap_settings(&self, command: Command) -> Result<bool, ApiError> {
+        if command.validate().is_err() {
+            return Err(settings_too_large());
+        }
+        let result = self.execute(command).await?;
+        Ok(matches!(
+            result,
+            CommandResult::Compared {
+                succeeded: true,
+                ..
+            }
+        ))
+    }
+}
+
+/// The error for a change that other changes of the settings have kept overtaking.
+pub fn settings_conflict() -> ApiError {
+    let message =
+        "conflict with concurrent settings changes. Nothing was changed; try again shortly";
+    ApiError::new(ErrorKind::Overloaded, message)
 }
 
 /// Converts the error of a read that prepares a write. The write has not been sent yet, but a

@@ -162,11 +162,9 @@ impl GroupHandle {
     /// Whether this node has made all checks of a write, so that the leader can simply propose it.
     ///
     /// Only the leader can check the keys of a lease. A node without a replica also leaves the
-    /// other checks to the leader, unless none applies: the caller is root, and there is no quota
-    /// to compare with the store's size.
+    /// other checks to the leader, unless the caller is root.
     fn is_fully_checked(&self, origin: RequestContext) -> bool {
-        let needs_no_store = || self.node.quota_bytes.is_none() && self.node.is_root(origin.caller);
-        origin.leases.is_empty() && (self.has_local_replica() || needs_no_store())
+        origin.leases.is_empty() && (self.has_local_replica() || self.node.is_root(origin.caller))
     }
 }
 

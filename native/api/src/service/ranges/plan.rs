@@ -140,8 +140,8 @@ impl fmt::Display for MergeError {
                 quota,
             } => write!(
                 f,
-                "{range} would hold {} with a quota of {}, so the whole cluster would reject new \
-                 data; delete keys or raise --quota-bytes first",
+                "{range} would hold {} with a quota of {}, so it would reject new data; \
+                 delete keys or raise --quota-bytes first",
                 format_size(*bytes),
                 format_size(*quota)
             ),
