@@ -6,7 +6,7 @@
 
 use crate::access::{Access, Caller, Change, Desired, Difference, ROOT};
 use crate::settings::Settings;
-use raftwerk_kv::MAX_VALUE_BYTES;
+use raftwerk_kv::MAX_LARGE_VALUE_BYTES;
 use raftwerk_wire::access::AccessError;
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ pub fn apply(
         let is_allowed = next_size.leaves_reserve()
             || next_size.with_passwords <= size.with_passwords
             || request.edit.may_use_reserve();
-        if !is_allowed || next_size.stored > MAX_VALUE_BYTES {
+        if !is_allowed || next_size.stored > MAX_LARGE_VALUE_BYTES {
             return Err(Rejection::TooLarge);
         }
         after = next;
@@ -175,7 +175,7 @@ impl Size {
     }
 
     fn leaves_reserve(&self) -> bool {
-        self.with_passwords + RESERVED_BYTES <= MAX_VALUE_BYTES
+        self.with_passwords + RESERVED_BYTES <= MAX_LARGE_VALUE_BYTES
     }
 }
 
@@ -230,7 +230,7 @@ mod tests {
                 AccessError::RoleExists.into(),
             ),
             (Change::Enable(Secret([7; 32])), Rejection::Lockout),
-            (permit(MAX_VALUE_BYTES / 2), Rejection::TooLarge),
+            (permit(MAX_LARGE_VALUE_BYTES / 2), Rejection::TooLarge),
         ] {
             let mut changes = good.clone();
             changes.insert(3, bad);
@@ -298,7 +298,7 @@ mod tests {
                 .change(Change::SetPassword(user, password()))
                 .unwrap();
         }
-        assert!(settings.to_json().len() + RESERVED_BYTES <= MAX_VALUE_BYTES);
+        assert!(settings.to_json().len() + RESERVED_BYTES <= MAX_LARGE_VALUE_BYTES);
 
         // The cluster's own records take part of the reserve.
         settings.member_urls.insert(
