@@ -93,6 +93,8 @@ struct WatchStream {
     /// Reports changes of the range map. A new range may take the keys of a watch, and no event
     /// would wake that watch to notice it.
     settings: Receiver<Arc<Settings>>,
+    /// The generation of the range map against which the watches were last checked.
+    map_generation: u64,
 }
 
 struct OpenWatch {
@@ -119,6 +121,7 @@ pub fn watch(
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let watches = Box::new(WatchStream {
+        map_generation: call.group.node.settings().ranges.generation,
         settings: call.group.node.local_settings.subscribe(),
         call,
         requests: requests.fuse(),
@@ -435,6 +438,12 @@ impl WatchStream {
 
     /// Wakes the watches whose keys this replica no longer serves, so that they end.
     async fn wake_migrated(&mut self) {
+        // Most changes of the settings concern only users and roles.
+        let generation = self.settings.borrow().ranges.generation;
+        if generation == self.map_generation && self.call.group.check_not_diverged().is_ok() {
+            return;
+        }
+        self.map_generation = generation;
         self.schedule_where(|watch| watch.subscription.has_lost_keys())
             .await;
     }

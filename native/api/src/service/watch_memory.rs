@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The memory of a watch, without its keys.
-const WATCH_BYTES: u64 = 1_536;
+const WATCH_BYTES: u64 = 1_792;
 
 /// The memory of a stream and its connection. The stream's first watch is charged for it.
 pub const STREAM_BYTES: u64 = 24 << 10;
@@ -169,6 +169,6 @@ mod tests {
         assert_eq!(fill(&memory).len(), 3_000);
         let long_key = Keys::One(vec![0; 16 << 10].into());
         let long = Vec::from_iter(std::iter::from_fn(|| memory.reserve(&long_key, 0).ok()));
-        assert_eq!(long.len(), 134);
+        assert_eq!(long.len(), 155);
     }
 }

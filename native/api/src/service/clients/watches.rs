@@ -17,19 +17,20 @@ use tokio::sync::Notify;
 /// Waking a client's watches lets other tasks run after this many.
 const WAKES_PER_STEP: usize = 256;
 
+/// The watches of one client, or of the same keys, share that map key to save memory.
 #[derive(Default)]
 pub struct Watches {
     /// What wakes each watch, by its ID.
-    by_client: BTreeMap<Client, BTreeMap<u64, Arc<Notify>>>,
-    by_keys: HashMap<Keys, u64>,
+    by_client: BTreeMap<Arc<Client>, BTreeMap<u64, Arc<Notify>>>,
+    by_keys: HashMap<Arc<Keys>, u64>,
     last_id: u64,
 }
 
 /// Keeps a watch counted until it is dropped.
 pub struct WatchEntry {
     watches: Arc<Mutex<Watches>>,
-    client: Client,
-    keys: Keys,
+    client: Arc<Client>,
+    keys: Arc<Keys>,
     id: u64,
 }
 
@@ -67,13 +68,12 @@ impl Clients {
         }
         watches.last_id += 1;
         let id = watches.last_id;
-        let keys = watcher.keys().clone();
-        watches
-            .by_client
-            .entry(client.clone())
-            .or_default()
-            .insert(id, watcher.waker());
-        *watches.by_keys.entry(keys.clone()).or_default() += 1;
+        let by_client = watches.by_client.entry(Arc::new(client));
+        let client = Arc::clone(by_client.key());
+        by_client.or_default().insert(id, watcher.waker());
+        let by_keys = watches.by_keys.entry(Arc::new(watcher.keys().clone()));
+        let keys = Arc::clone(by_keys.key());
+        *by_keys.or_default() += 1;
         Ok(WatchEntry {
             watches: Arc::clone(&self.watches),
             client,
@@ -92,7 +92,7 @@ impl Clients {
         }
         all.into_iter()
             .take(limit)
-            .map(|(keys, count)| (keys.clone(), *count))
+            .map(|(keys, count)| (Keys::clone(keys), *count))
             .collect()
     }
 }
