@@ -1,6 +1,6 @@
-//! Cluster behavior when a node runs out of disk space or memory.
+//! Cluster behavior when a node runs out of disk space or memory, or a group reaches its quota.
 
-use crate::common::{Cluster, number, wait_for};
+use crate::common::{Cluster, number, problem, wait_for};
 
 /// Only the leader rejects writes for lack of disk space; a follower with a full disk still
 /// forwards them. An oversized reserve makes node 3's disk count as full.
@@ -57,4 +57,49 @@ async fn memory_alarm_rejects_puts_but_allows_deletes() {
         deleted.is_ok_and(|deleted| deleted.status == 200)
     };
     wait_for("a deletion is executed", deletes).await;
+}
+
+/// The range has three replicas on four nodes, so one node can only forward its writes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_ranges_a_full_group_stops_only_its_own_writes() {
+    let mut cluster = Cluster::new(4);
+    for id in 1..=4 {
+        let mut options = cluster.stable_options(id);
+        options.api.bounds.quota_bytes = Some(64 << 10);
+        cluster.start_with(options);
+    }
+    cluster.trigger_first_election(1).await;
+    let add = r#"{"do":"add","name":"logs","from":"logs/","to":"logs0"}"#;
+    assert_eq!(cluster.client(1).post("/v1/ranges", add).await.status, 200);
+    let value = "x".repeat(40 << 10);
+    for (name, prefix, other_key) in [("logs", "logs/", "flag"), ("main", "", "logs/small")] {
+        cluster
+            .put_with_retry(1, &format!("{prefix}1"), &value)
+            .await;
+        for id in 1..=4 {
+            cluster
+                .put_with_retry(id, &format!("{prefix}small"), "")
+                .await;
+            let rejected = problem(
+                &cluster
+                    .put(id, &format!("{prefix}2"), value.as_bytes())
+                    .await,
+            );
+            assert_eq!(rejected.kind, "no_space");
+            assert!(rejected.detail.starts_with(name) && rejected.detail.contains("raftwerk top"));
+            assert_eq!(cluster.put(id, other_key, b"on").await.status, 200);
+        }
+        let mut problems = Vec::new();
+        for id in 1..=4 {
+            problems.extend(cluster.status(id).await.problems);
+        }
+        let reports = problems.iter().filter(|it| it.kind == "quota_exceeded");
+        assert!(
+            reports
+                .filter_map(|it| it.range.as_deref())
+                .any(|range| range == name),
+            "{problems:?}"
+        );
+        assert_eq!(cluster.metric(1, "alarms").await, 0);
+    }
 }

@@ -1,11 +1,14 @@
 //! Users and roles over HTTP.
 
+mod changes;
 mod enabling;
 mod lagging;
+mod limits;
 mod rotation;
 mod routes;
 mod shared_leases;
 mod size_limit;
+mod top;
 
 use crate::common::grpc::{pb, response};
 use crate::common::{Cluster, TIMEOUT, problem, wait_for};
