@@ -19,7 +19,7 @@ async fn both_apis_explain_the_limit_and_a_deletion_makes_space() {
     }
     let before = send_ok(&cluster, follower, ANONYMOUS, "GET /v1/access").await;
 
-    let key = "eHh4".repeat(5_000);
+    let key = "eHh4".repeat(10_000);
     let grant = json!({"name": "r", "perm": {"key": key}});
     let etcd_grant = format!("POST /v3/auth/role/grant {grant}");
     for (request, status) in [(&permit(12), 413), (&etcd_grant, 400)] {
