@@ -1,6 +1,5 @@
 //! Text encodings: of the files that users save, of keys in URLs, and of text on a terminal.
 
-use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use std::borrow::Cow;
 
@@ -25,22 +24,27 @@ pub struct InvalidEncoding {
 /// The file has another encoding.
 pub fn decode_text(file: &[u8]) -> Result<Cow<'_, str>, InvalidEncoding> {
     // Our formats start with an ASCII character, so without a mark, a zero byte gives the byte order.
-    let unmarked = match file {
-        [_, 0, ..] => UTF_16LE,
-        [0, _, ..] => UTF_16BE,
-        _ => UTF_8,
+    let decoded = match file {
+        [0xff, 0xfe, bytes @ ..] | bytes @ [_, 0, ..] => String::from_utf16le(bytes)
+            .map(Cow::Owned)
+            .map_err(|_| String::from_utf16le_lossy(bytes).into()),
+        [0xfe, 0xff, bytes @ ..] | bytes @ [0, _, ..] => String::from_utf16be(bytes)
+            .map(Cow::Owned)
+            .map_err(|_| String::from_utf16be_lossy(bytes).into()),
+        [0xef, 0xbb, 0xbf, bytes @ ..] | bytes => str::from_utf8(bytes)
+            .map(Cow::Borrowed)
+            .map_err(|_| String::from_utf8_lossy(bytes)),
     };
-    let (text, _, is_malformed) = unmarked.decode(file);
     // Read as UTF-16, a file in UTF-32 has a NUL beside every character.
-    let is_utf32 = text.chars().take(2).any(|ch| ch == '\0');
-    if is_malformed || is_utf32 {
-        let valid_text = text
-            .split([char::REPLACEMENT_CHARACTER, '\0'])
-            .take(1)
-            .collect();
-        return Err(InvalidEncoding { valid_text });
+    let is_utf32 = |text: &str| text.chars().take(2).any(|ch| ch == '\0');
+    match decoded {
+        Ok(text) if !is_utf32(&text) => Ok(text),
+        Ok(text) | Err(text) => {
+            let parts = text.split([char::REPLACEMENT_CHARACTER, '\0']);
+            let valid_text = parts.take(1).collect();
+            Err(InvalidEncoding { valid_text })
+        }
     }
-    Ok(text)
 }
 
 /// Percent-encodes bytes for any part of a URL.
@@ -67,14 +71,28 @@ mod tests {
             with_bom,
             utf16(u16::to_le_bytes),
             utf16(u16::to_be_bytes),
+            utf16(u16::to_le_bytes).split_off(2),
+            utf16(u16::to_be_bytes).split_off(2),
         ] {
             assert_eq!(decode_text(&bytes).as_deref(), Ok(text));
         }
-        let utf16_of_odd_length = &b"\xff\xfea"[..];
-        let utf16_with_lone_surrogate = &b"\xff\xfe\x00\xd8"[..];
-        let png_header = &b"\x89PNG\r\n"[..];
-        for bytes in [utf16_of_odd_length, utf16_with_lone_surrogate, png_header] {
-            assert!(decode_text(bytes).is_err());
+    }
+
+    #[test]
+    fn error_has_the_text_before_the_first_invalid_byte() {
+        for (name, bytes, valid_text) in [
+            ("odd length", &b"\xff\xfea\0\n\0b"[..], "a\n"),
+            ("lone surrogate", b"\xff\xfea\0\x00\xd8b\0", "a"),
+            ("lone surrogate, big-endian", b"\0a\xdc\x00\0b", "a"),
+            ("Latin-1", b"a\nZ\xfcrich\n", "a\nZ"),
+            ("Latin-1 after a mark", b"\xef\xbb\xbfZ\xfc", "Z"),
+            ("UTF-32", b"\xff\xfe\0\0a\0\0\0", ""),
+            ("UTF-32 without a mark", b"a\0\0\0b\0\0\0", "a"),
+            ("UTF-32, big-endian", b"\0\0\0a", ""),
+            ("PNG", b"\x89PNG\r\n", ""),
+        ] {
+            let err = decode_text(bytes).expect_err(name);
+            assert_eq!(err.valid_text, valid_text, "{name}");
         }
     }
 }
