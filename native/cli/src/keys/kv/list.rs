@@ -144,6 +144,10 @@ pub(super) fn key(item: &Item) -> Result<Vec<u8>, Failure> {
 
 /// Truncates a value to `max_chars` characters and appends its full size in `bytes`.
 fn truncate(text: String, max_chars: usize, bytes: usize) -> String {
+    // Output to a pipe has no limit, and should not pay for decoding every character.
+    if text.len() <= max_chars {
+        return text;
+    }
     match text.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}... ({bytes} bytes)", &text[..end]),
         None => text,
@@ -156,7 +160,10 @@ mod tests {
 
     #[test]
     fn values_are_truncated_at_a_char_boundary() {
-        assert_eq!(truncate("äöü".to_string(), 3, 6), "äöü");
+        for max_chars in [3, 5, 6, usize::MAX] {
+            assert_eq!(truncate("äöü".to_string(), max_chars, 6), "äöü");
+        }
+        assert_eq!(truncate("abc".to_string(), 2, 3), "ab... (3 bytes)");
         assert_eq!(truncate("äöü".to_string(), 2, 6), "äö... (6 bytes)");
     }
 }
