@@ -29,6 +29,7 @@ use serde_json::{Value, json};
 use crate::chart::{Axis, Chart, Panel, Series, grouped};
 use crate::report::{self, Table};
 use crate::workspace::{Workspace, command_line};
+use crate::{package, pgo};
 
 /// The maximum number of busy cores before a run. Above it, other processes distort the results.
 const MAX_LOAD: f64 = 0.5;
@@ -56,7 +57,7 @@ struct Run<'a> {
     binary: Option<PathBuf>,
     /// Another Raftwerk server to compare with.
     baseline: Option<PathBuf>,
-    /// A description of the host and the commit.
+    /// A description of the host, the commit and the server's build.
     machine: Value,
 }
 
@@ -111,6 +112,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "the tables name the commit that was measured, and there are changes outside docs/. Commit \
          them, or use --quick, which writes nothing"
     );
+    let mut machine = describe_machine(load);
+    if name != "core" {
+        machine["server"] = describe_server(binary.is_some()).into();
+    }
     benchmark(&Run {
         workspace,
         quick,
@@ -118,7 +123,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         binary,
         baseline,
         debug,
-        machine: describe_machine(load),
+        machine,
     })
 }
 
@@ -145,10 +150,10 @@ fn require_optimized(version: &str) -> Result<()> {
 }
 
 impl Run<'_> {
-    /// The server binary to measure. Builds one unless `--program` was given.
+    /// The server binary to measure. Builds the packaged one unless `--program` was given.
     fn raftwerk(&self) -> Result<PathBuf> {
         let prebuilt = self.binary.clone();
-        prebuilt.map_or_else(|| crate::server::release(self.workspace, None), Ok)
+        prebuilt.map_or_else(|| package::binary(self.workspace), Ok)
     }
 
     /// Prints the result and, unless the run is quick, writes it below `heading` in the benchmarks
@@ -271,7 +276,18 @@ fn describe_machine(load: f64) -> Value {
     })
 }
 
-/// Formats the result of [`describe_machine`] as a sentence.
+/// Says how the measured server was built.
+fn describe_server(is_prebuilt: bool) -> &'static str {
+    if is_prebuilt {
+        "a binary given with `--program`"
+    } else if pgo::is_enabled() {
+        "the packaged binary, with profile-guided optimization"
+    } else {
+        "the packaged binary, without profile-guided optimization"
+    }
+}
+
+/// Formats the result of [`describe_machine`], and the server's build if there is one.
 fn machine_sentence(machine: &Value) -> String {
     let [cpu, system, architecture, date, commit, load] = [
         "cpu",
@@ -283,8 +299,10 @@ fn machine_sentence(machine: &Value) -> String {
     ]
     .map(|field| machine[field].as_str().unwrap_or_default());
     let cores = &machine["cores"];
+    let server = machine["server"].as_str();
+    let server = server.map_or_default(|server| format!(" Server: {server}."));
     format!(
-        "{cpu}, {cores} cores, {system} {architecture}, {date}, at {commit}; initial load average: {load}."
+        "{cpu}, {cores} cores, {system} {architecture}, {date}, at {commit}; initial load average: {load}.{server}"
     )
 }
 

@@ -67,6 +67,7 @@ Build and test commands for Raftwerk
   cargo xtask size [--json]    print the size of the release web UI
   cargo xtask bench NAME [--quick | --debug] [--json] [--program FILE] [--baseline FILE]
                                run a benchmark and, unless --quick, update the benchmarks page;
+                               it measures the binary of `package`, and the etcd on the PATH;
                                --program names an existing release binary; --debug is --quick
                                with unoptimized binaries, for testing a benchmark; --baseline
                                adds another raftwerk binary to `server` or `instructions`. NAME is one of:

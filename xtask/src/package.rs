@@ -29,14 +29,20 @@ pub const CONTENT: [&str; 14] = [
     "LICENSE-MIT",
 ];
 
+/// Builds the binary that the archive contains; returns its path.
+pub fn binary(workspace: &Workspace) -> Result<PathBuf> {
+    if cfg!(target_os = "macos") {
+        server::release(workspace, None)
+    } else {
+        image::static_binary(workspace)
+    }
+}
+
 /// Builds the archive; returns its path.
 pub fn run(workspace: &Workspace) -> Result<PathBuf> {
     let is_macos = cfg!(target_os = "macos");
-    let (binary, system) = if is_macos {
-        (server::release(workspace, None)?, "macos")
-    } else {
-        (image::static_binary(workspace)?, "linux")
-    };
+    let system = if is_macos { "macos" } else { "linux" };
+    let binary = binary(workspace)?;
     let version = env!("CARGO_PKG_VERSION");
     let arch = std::env::consts::ARCH;
     let name = format!("raftwerk-{version}-{arch}-{system}");

@@ -1,7 +1,7 @@
 //! `cargo xtask pgo`: records the profile with which the published Linux binary is optimized.
 //!
 //! It runs an instrumented server under load, and prints the environment variable that makes
-//! `package`, `deb` and `image` use the result.
+//! `package`, `deb`, `image` and `bench` use the result.
 
 use std::fs;
 use std::io::stderr;
@@ -26,6 +26,29 @@ const WORKLOADS: [&str; 4] = [
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The variables that replace a target's own compiler flags, in Cargo's order of precedence.
+const OVERRIDES: [&str; 2] = ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"];
+
+/// The variable with a target's compiler flags. They apply neither to build scripts nor to the web UI.
+fn flags_variable(target: &str) -> String {
+    format!("CARGO_TARGET_{target}_RUSTFLAGS")
+        .replace('-', "_")
+        .to_uppercase()
+}
+
+/// Whether the environment makes the build of the packaged binary use a profile.
+pub fn is_enabled() -> bool {
+    let target = image::target().ok().filter(|_| cfg!(target_os = "linux"));
+    uses_profile(target, |name| std::env::var(name).ok())
+}
+
+fn uses_profile(target: Option<&str>, read_variable: impl Fn(&str) -> Option<String>) -> bool {
+    let variable = target.map(flags_variable);
+    let mut names = OVERRIDES.into_iter().chain(variable.as_deref());
+    let flags = names.find_map(read_variable);
+    flags.is_some_and(|flags| flags.contains("profile-use="))
+}
+
 pub fn run(workspace: &Workspace) -> Result<()> {
     let target = image::target()?;
     let needs = [
@@ -36,11 +59,8 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     ];
     setup::require(workspace, &needs)?;
     let profdata = setup::llvm_profdata(workspace).context("cannot find llvm-profdata")?;
-    // These flags apply neither to build scripts nor to the web UI.
-    let variable = format!("CARGO_TARGET_{target}_RUSTFLAGS")
-        .replace('-', "_")
-        .to_uppercase();
-    for name in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"] {
+    let variable = flags_variable(target);
+    for name in OVERRIDES {
         ensure!(
             std::env::var_os(name).is_none(),
             "unset {name}, which overrides {variable}"
@@ -128,4 +148,31 @@ fn stop(cluster: &mut Cluster) -> Result<()> {
         );
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn profile_counts_only_in_the_flags_that_cargo_uses() {
+        const OWN: &str = "CARGO_TARGET_X86_64_UNKNOWN_LINUX_MUSL_RUSTFLAGS";
+        const OTHER: &str = "CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUSTFLAGS";
+        const PROFILE: &str = "-Cprofile-use=/raftwerk.profdata";
+        for (environment, expected) in [
+            (&[][..], false),
+            (&[(OWN, PROFILE)], true),
+            (&[("RUSTFLAGS", PROFILE)], true),
+            (&[(OTHER, PROFILE)], false),
+            (&[(OWN, "-Cprofile-generate=/counters")], false),
+            (&[(OWN, PROFILE), ("RUSTFLAGS", "")], false),
+        ] {
+            let read_variable = |name: &str| {
+                let found = environment.iter().find(|(key, _)| *key == name);
+                found.map(|(_, value)| value.to_string())
+            };
+            let actual = uses_profile(Some("x86_64-unknown-linux-musl"), read_variable);
+            assert_eq!(actual, expected, "{environment:?}");
+        }
+    }
 }

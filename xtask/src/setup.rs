@@ -18,7 +18,7 @@ use crate::workspace::{Workspace, run_checked};
 use crate::{tools, ui};
 use system::System;
 
-pub use etcd::{command as command_with_etcd, program as etcd_program};
+pub use etcd::{Program as EtcdProgram, command as command_with_etcd};
 pub use python::dir as venv_dir;
 pub use rust::llvm_profdata;
 

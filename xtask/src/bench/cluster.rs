@@ -15,7 +15,7 @@ use raftwerk_launcher::{Cluster as Nodes, Port};
 
 use super::Run;
 use super::tls::Certificates;
-use crate::setup::{self, etcd_program};
+use crate::setup::{self, EtcdProgram};
 use crate::workspace::{Workspace, run_checked};
 
 /// The unit of the times in `/proc/PID/stat`.
@@ -51,6 +51,7 @@ pub struct Servers<'a> {
     workspace: &'a Workspace,
     pub raftwerk: PathBuf,
     baseline: Option<PathBuf>,
+    etcd: Option<EtcdProgram>,
     /// The parent of the nodes' data directories.
     pub data_dir: PathBuf,
 }
@@ -66,17 +67,28 @@ impl<'a> Servers<'a> {
             workspace: run.workspace,
             raftwerk: run.raftwerk()?,
             baseline: run.baseline.clone(),
+            etcd: None,
         })
     }
 
-    pub fn etcd_version(&self) -> Result<String> {
-        let output = Command::new(etcd_program(self.workspace))
-            .arg("--version")
-            .output()?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        // The output starts like `etcd Version: 3.5.16`.
-        let version = text.split_whitespace().nth(2);
-        Ok(version.context("etcd printed no version")?.to_owned())
+    /// Like [`new`](Self::new), for a comparison with etcd. Prints which etcd that is.
+    pub fn with_etcd(run: &Run<'a>) -> Result<Servers<'a>> {
+        let etcd = EtcdProgram::etcd(run.workspace)?;
+        eprintln!(
+            "comparing with etcd {} at {}",
+            etcd.version,
+            etcd.path.display()
+        );
+        Ok(Servers {
+            etcd: Some(etcd),
+            ..Servers::new(run)?
+        })
+    }
+
+    pub fn etcd(&self) -> &EtcdProgram {
+        self.etcd
+            .as_ref()
+            .expect("the benchmark compares with etcd")
     }
 
     /// Configures an empty cluster without starting its nodes. Its data is on the same disk as the
@@ -89,7 +101,7 @@ impl<'a> Servers<'a> {
             System::Baseline => {
                 raftwerk_nodes(self.baseline.as_ref().expect("--baseline was given"))
             }
-            System::Etcd => Nodes::etcd(&etcd_program(self.workspace).to_string_lossy(), nodes),
+            System::Etcd => Nodes::etcd(&self.etcd().path.to_string_lossy(), nodes),
         };
         cluster.with_data_root(&self.data_dir)
     }

@@ -11,7 +11,7 @@ use super::cluster::Servers;
 use super::overload::cell;
 use super::{Run, run_for_json};
 use crate::report::Table;
-use crate::setup::{self, etcd_program};
+use crate::setup;
 
 /// The name of each scenario in `degraded.py`, and its label.
 const SCENARIOS: [(&str, &str); 13] = [
@@ -51,11 +51,11 @@ pub fn run(run: &Run) -> Result<()> {
         setup::ETCD,
     ];
     setup::require(workspace, &needs)?;
-    let servers = Servers::new(run)?;
-    let etcd = servers.etcd_version()?;
+    let servers = Servers::with_etcd(run)?;
+    let etcd = &servers.etcd().version;
     let systems = [
         ("raftwerk", servers.raftwerk.clone()),
-        ("etcd", etcd_program(workspace)),
+        ("etcd", servers.etcd().path.clone()),
     ];
     let headings = COLUMNS.map(|(heading, _)| heading);
     let mut table = Table::new("scenario", &[&headings[..], &["lease"]].concat());

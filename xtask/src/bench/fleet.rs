@@ -36,7 +36,7 @@ pub fn run(run: &Run) -> Result<()> {
     let workspace = run.workspace;
     let needs = [setup::DEBIAN_12, setup::ETCD, setup::ETCD_SOURCE, setup::GO];
     setup::require(workspace, &needs)?;
-    let servers = Servers::new(run)?;
+    let servers = Servers::with_etcd(run)?;
     let program = servers.data_dir.join("fleet");
     let mut go = workspace.command("go");
     go.envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")]);
@@ -46,12 +46,13 @@ pub fn run(run: &Run) -> Result<()> {
     let clients = if run.quick { 50 } else { 1_000 };
     let raftwerk = measure(&servers, System::Raftwerk, &program, clients)?;
     let etcd = measure(&servers, System::Etcd, &program, clients)?;
-    let version = servers.etcd_version()?;
+    let version = &servers.etcd().version;
     let mut table = Table::new("measurement", &["Raftwerk", &format!("etcd {version}")]);
     for (label, pointer) in ROWS {
         table.row(label, &[cell(&raftwerk, pointer)?, cell(&etcd, pointer)?]);
     }
-    let result = json!({"clients": clients, "raftwerk": raftwerk, "etcd": etcd});
+    let result =
+        json!({"clients": clients, "raftwerk": raftwerk, "etcd": etcd, "etcd_version": version});
     run.publish("## Rolling restart", &format!("\n\n{table}"), result)
 }
 

@@ -96,7 +96,8 @@ fn start(servers: &Servers, system: System) -> Result<Nodes> {
         let out = format!("--callgrind-out-file={}.out", nodes.data(id).display());
         let callgrind = [
             "env",
-            // Callgrind counts each byte of a `rep stosb` or `rep movsb` as an instruction.
+            // Callgrind counts each byte of a `rep stosb` or `rep movsb` as an instruction. This
+            // keeps a glibc build from using them. musl always does, for eight bytes at a time.
             "GLIBC_TUNABLES=glibc.cpu.x86_rep_stosb_threshold=0x7fffffff:\
              glibc.cpu.x86_rep_movsb_threshold=0x7fffffff",
             "valgrind",

@@ -17,7 +17,7 @@ use super::spread::rounded;
 use super::{Run, number};
 use crate::chart::grouped;
 use crate::report::Table;
-use crate::setup;
+use crate::setup::{self, EtcdProgram};
 use operations::{Kind, OPERATIONS};
 use store::{PUTS_PER_TXN, Store};
 
@@ -42,7 +42,8 @@ type Row = (String, Vec<Cost>);
 
 pub fn run(run: &Run) -> Result<()> {
     setup::require(run.workspace, &[setup::LINUX, setup::ETCD, setup::DIG])?;
-    let servers = Servers::new(run)?;
+    let etcdctl = EtcdProgram::etcdctl(run.workspace)?;
+    let servers = Servers::with_etcd(run)?;
     let (sizes, repeat_for, load_seconds) = match run.quick {
         true => ([1_000, 10_000], Duration::from_millis(200), 1),
         false => ([10_000, 100_000], Duration::from_secs(1), 10),
@@ -51,7 +52,7 @@ pub fn run(run: &Run) -> Result<()> {
     let mut results = Vec::new();
     for keys in sizes {
         let stores = |nodes| {
-            let start = |system| Store::start(run.workspace, &servers, system, nodes, keys);
+            let start = |system| Store::start(&etcdctl.path, &servers, system, nodes, keys);
             anyhow::Ok([start(System::Raftwerk)?, start(System::Etcd)?])
         };
         let single_nodes = stores(1)?;
@@ -62,16 +63,22 @@ pub fn run(run: &Run) -> Result<()> {
         let cpu_heading = format!("{} keys: CPU, ms", grouped(keys as u64));
         headings.extend([cpu_heading, "ratio".into(), "disk, kB".into()]);
     }
-    let etcd = servers.etcd_version()?;
+    let etcd = &servers.etcd().version;
     let mut table = Table::new("Raftwerk / etcd", &headings);
     for ((label, small), (_, large)) in results[0].iter().zip(&results[1]) {
         table.row(label, &[cells(small), cells(large)].concat());
     }
     let columns = ["cpu_ms", "disk_kb"];
-    let result = json!({"etcd": etcd, "keys": sizes, "columns": columns, "results": results});
+    let result = json!({
+        "etcd": etcd,
+        "etcdctl": etcdctl.version,
+        "keys": sizes,
+        "columns": columns,
+        "results": results,
+    });
     run.publish(
         "## Interfaces",
-        &format!(" etcd {etcd}.\n\n{table}"),
+        &format!(" etcd {etcd}, etcdctl {}.\n\n{table}", etcdctl.version),
         result,
     )
 }

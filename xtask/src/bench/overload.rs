@@ -42,8 +42,8 @@ const COLUMNS: [(&str, &str); 7] = [
 
 pub fn run(run: &Run) -> Result<()> {
     let clients = Clients::build(run)?;
-    let servers = Servers::new(run)?;
-    let etcd = servers.etcd_version()?;
+    let servers = Servers::with_etcd(run)?;
+    let etcd = &servers.etcd().version;
     let seconds = if run.quick { 2 } else { 8 };
     let mut table = Table::new("abusive workload", &COLUMNS.map(|(heading, _)| heading));
     let mut rows = Vec::new();

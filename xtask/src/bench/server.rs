@@ -82,7 +82,7 @@ pub fn run(run: &Run) -> Result<()> {
     };
     let mut comparison = Comparison {
         clients: Clients::build(run)?,
-        servers: Servers::new(run)?,
+        servers: Servers::with_etcd(run)?,
         seconds: seconds_per_workload,
         results: Results::new(),
     };
@@ -104,7 +104,7 @@ pub fn run(run: &Run) -> Result<()> {
     for system in systems {
         comparison.fill(system, keys_to_fill)?;
     }
-    let etcd = comparison.servers.etcd_version()?;
+    let etcd = &comparison.servers.etcd().version;
     let results = comparison.results;
     if run.baseline.is_some() {
         // The benchmarks page describes a single commit, so this comparison is only printed.

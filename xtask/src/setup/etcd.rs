@@ -8,9 +8,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::try_output;
+use crate::tools;
 use crate::workspace::{Workspace, run_checked};
 
 const MIN_VERSION: (u32, u32) = (3, 5);
@@ -23,10 +24,44 @@ pub fn command(workspace: &Workspace, program: impl AsRef<OsStr>) -> Command {
     workspace.command_with(program, &[unpacked(workspace).join("usr/bin")])
 }
 
-/// The path of the etcd binary.
-pub fn program(workspace: &Workspace) -> PathBuf {
-    let local = unpacked(workspace).join("usr/bin/etcd");
-    if local.exists() { local } else { "etcd".into() }
+/// `etcd` or `etcdctl`, as the benchmarks run it.
+pub struct Program {
+    /// An absolute path, because some benchmarks start it without a PATH.
+    pub path: PathBuf,
+    pub version: String,
+}
+
+impl Program {
+    pub fn etcd(workspace: &Workspace) -> Result<Program> {
+        Program::find(workspace, "etcd", "--version")
+    }
+
+    pub fn etcdctl(workspace: &Workspace) -> Result<Program> {
+        Program::find(workspace, "etcdctl", "version")
+    }
+
+    /// Takes the program on the PATH, or the unpacked one if that is missing or too old.
+    fn find(workspace: &Workspace, name: &str, version_arg: &str) -> Result<Program> {
+        let unpacked = unpacked(workspace).join("usr/bin").join(name);
+        Program::first_supported(tools::find(name).into_iter().chain([unpacked]), version_arg)
+            .with_context(|| format!("put {name} 3.5 or newer on the PATH"))
+    }
+
+    fn first_supported(
+        paths: impl IntoIterator<Item = PathBuf>,
+        version_arg: &str,
+    ) -> Option<Program> {
+        paths.into_iter().find_map(|path| {
+            let path = std::path::absolute(path).ok()?;
+            let output = Command::new(&path).arg(version_arg).output().ok()?;
+            let text = String::from_utf8_lossy(&output.stdout);
+            if version(&text)? < MIN_VERSION {
+                return None;
+            }
+            let version = version_word(&text)?.to_owned();
+            Some(Program { path, version })
+        })
+    }
 }
 
 pub fn is_installed(workspace: &Workspace) -> bool {
@@ -116,9 +151,14 @@ fn download(workspace: &Workspace, dir: &Path, mirror: &str) -> Result<()> {
     run_checked(apt().arg("download").args(PACKAGES))
 }
 
-/// The major and minor version in a text such as `etcd Version: 3.5.16`.
+/// The version in a text such as `etcd Version: 3.5.16`.
+fn version_word(text: &str) -> Option<&str> {
+    text.split_whitespace().nth(2)
+}
+
+/// The major and minor version in such a text.
 fn version(text: &str) -> Option<(u32, u32)> {
-    let mut numbers = text.split_whitespace().nth(2)?.split('.');
+    let mut numbers = version_word(text)?.split('.');
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
@@ -132,5 +172,19 @@ mod tests {
         assert!(is_supported("etcd Version: 3.5.16\nGit SHA: Not provided"));
         assert!(is_supported("etcdctl version: 3.10.0\nAPI version: 3.10"));
         assert!(!is_supported("etcdctl version: 3.4.23") && !is_supported(""));
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn missing_and_old_programs_are_skipped() {
+        // `echo` prints its argument as the version, and `true` prints none.
+        let find = |printed| {
+            let paths = ["true", "echo"].into_iter().filter_map(tools::find);
+            Program::first_supported(["/missing/etcd".into()].into_iter().chain(paths), printed)
+        };
+        let found = find("etcd Version: 3.7.5").unwrap();
+        assert_eq!(Some(found.path), tools::find("echo"));
+        assert_eq!(found.version, "3.7.5");
+        assert!(find("etcd Version: 3.4.23").is_none());
     }
 }

@@ -1,6 +1,6 @@
 //! A cluster with the keys that `bench interfaces` reads, and the clients that reach it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
@@ -11,8 +11,7 @@ use raftwerk_launcher::Port;
 use serde_json::{Value, json};
 
 use crate::bench::cluster::{Cluster, Servers, System, flush_page_cache, request_with_headers};
-use crate::setup::command_with_etcd;
-use crate::workspace::{Workspace, command_line};
+use crate::workspace::command_line;
 
 /// The default limit of both systems.
 pub const PUTS_PER_TXN: usize = 128;
@@ -48,7 +47,7 @@ impl Keys {
 }
 
 pub struct Store<'a> {
-    workspace: &'a Workspace,
+    etcdctl: &'a Path,
     raftwerk: PathBuf,
     pub system: System,
     pub cluster: Cluster,
@@ -63,7 +62,7 @@ pub struct Store<'a> {
 impl<'a> Store<'a> {
     /// Starts a cluster with `keys` text values, and a tenth as many binary values and DNS records.
     pub fn start(
-        workspace: &'a Workspace,
+        etcdctl: &'a Path,
         servers: &Servers,
         system: System,
         nodes: usize,
@@ -80,7 +79,7 @@ impl<'a> Store<'a> {
         });
         let letters = (b'a'..=b'z').cycle();
         let store = Store {
-            workspace,
+            etcdctl,
             raftwerk: servers.raftwerk.clone(),
             system,
             cluster: servers.start_with(system, nodes, None, flags.as_slice())?,
@@ -182,8 +181,7 @@ impl<'a> Store<'a> {
 
     /// `raftwerk` or `etcdctl`, with the arguments for that program.
     pub fn cli(&self, raftwerk_args: &str, etcdctl_args: &str) -> Command {
-        let program = self.either(self.raftwerk.as_os_str(), "etcdctl".as_ref());
-        let mut command = command_with_etcd(self.workspace, program);
+        let mut command = Command::new(self.either(self.raftwerk.as_path(), self.etcdctl));
         command.arg(self.either("--endpoint", "--endpoints"));
         command.arg(self.cluster.endpoints());
         command.args(self.either(raftwerk_args, etcdctl_args).split(' '));
