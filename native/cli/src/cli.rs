@@ -334,7 +334,7 @@ pub fn main() -> ExitCode {
         CliCommand::Export(flags) => files::export(&flags),
         CliCommand::Import(flags) => files::import(&flags),
         CliCommand::Lease(command) => lease::run(command),
-        CliCommand::Lock(flags) => lock::run(&flags.name, /* value */ b"", &flags.hold),
+        CliCommand::Lock(flags) => lock::run(&flags.name, lock::Purpose::Lock, &flags.hold),
         CliCommand::Elect(flags) => elect::run(&flags),
         CliCommand::Register(flags) => register::run(&flags),
         CliCommand::Member { command } => {

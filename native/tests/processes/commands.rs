@@ -6,6 +6,7 @@ mod etcd_flags;
 mod every_command;
 mod gateway;
 mod health;
+mod holder;
 mod large_results;
 mod lease;
 mod lock;

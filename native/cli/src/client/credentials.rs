@@ -50,6 +50,11 @@ impl Credentials {
         }))
     }
 
+    /// The user's name, without a password.
+    pub fn name(&self) -> &str {
+        self.user.split(':').next().unwrap_or_default()
+    }
+
     pub fn header(&self) -> HeaderValue {
         self.header.lock().clone()
     }

@@ -4,7 +4,7 @@
 use crate::base::encoding::{decode_json_bytes, escape_bytes};
 use crate::base::output::{CommandKind, Failure, Output, emit};
 use crate::client::endpoints::Endpoints;
-use crate::jobs::lock::{self, HoldFlags, Queue};
+use crate::jobs::lock::{self, HoldFlags, Purpose, Queue};
 use clap::{ArgGroup, Args};
 use raftwerk_wire::client::Item;
 use raftwerk_wire::problem::ErrorKind;
@@ -45,7 +45,11 @@ fn campaign() -> ArgGroup {
 /// `elect NAME [VALUE]`.
 pub fn run(flags: &ElectFlags) -> ExitCode {
     match &flags.value {
-        Some(value) => lock::run(&flags.name, value.as_bytes(), &flags.hold),
+        Some(value) => lock::run(
+            &flags.name,
+            Purpose::Election(value.as_bytes()),
+            &flags.hold,
+        ),
         // Without a value, only show the leader. Although that writes nothing, `Write` selects the
         // same exit statuses as for a campaign.
         None => crate::client::run_streaming(

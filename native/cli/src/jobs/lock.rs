@@ -6,6 +6,7 @@
 
 mod descendants;
 mod group;
+mod holder;
 mod job;
 mod queue;
 mod signals;
@@ -19,12 +20,13 @@ pub use queue::Queue;
 pub use signals::Signals;
 
 use crate::base::encoding::escape_bytes;
-use crate::base::output::{Failure, Output, emit};
+use crate::base::output::{Failure, Output, emit, print_stderr};
 use crate::base::terminal;
 use crate::client::ClientFlags;
 use crate::client::endpoints::{Endpoints, RETRY_DELAY};
 use crate::jobs::lease::LeaseKeeper;
 use clap::Args;
+use holder::Holder;
 use raftwerk_server::options::units;
 use raftwerk_wire::client::Item;
 use raftwerk_wire::problem::ErrorKind;
@@ -33,8 +35,8 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::process::ExitCode;
 use std::time::Duration;
-use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::sync::SetOnce;
+use tokio::time::{sleep, timeout};
 
 pub const HELP: &str = "\
 Examples:
@@ -45,6 +47,9 @@ Contenders are served in arrival order. As in etcd, each one creates the key NAM
 lease ID in hexadecimal. Any other key under NAME/ that is ahead in the queue is an error. Without
 COMMAND, raftwerk prints the key once it has the lock, and holds the lock until Ctrl-C or SIGTERM. With
 COMMAND, its output is passed through, and --json applies only to errors from raftwerk.
+
+The key's value has the user, host, process ID and start time, but not COMMAND. A contender that waits
+or gives up prints those of the holder.
 
 The lock is released once COMMAND and its descendants have exited, except daemons that start their own
 session. COMMAND inherits the terminal, open files and ignored signals, and other signals are forwarded
@@ -68,6 +73,24 @@ const KILL_AT_PERCENT: u32 = 90;
 /// The maximum delay from SIGTERM to SIGKILL. If the key was deleted, the next holder is already
 /// running.
 const GRACE: Duration = Duration::from_secs(2);
+/// How long a contender whose `--wait` has expired tries to learn the current holder.
+const HOLDER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Why a process joins a queue.
+#[derive(Clone, Copy)]
+pub enum Purpose<'a> {
+    /// Its key describes the process.
+    Lock,
+    /// Its key has this value.
+    Election(&'a [u8]),
+}
+
+/// What a process puts in the queue.
+struct Contender<'a> {
+    name: &'a OsString,
+    purpose: Purpose<'a>,
+    value: Vec<u8>,
+}
 
 /// Flags of `lock`.
 #[derive(Debug, Args)]
@@ -97,24 +120,33 @@ pub struct HoldFlags {
 }
 
 /// Takes a lock, holds it and releases it.
-pub fn run(name: &OsString, value: &[u8], flags: &HoldFlags) -> ExitCode {
+pub fn run(name: &OsString, purpose: Purpose, flags: &HoldFlags) -> ExitCode {
     let has_job = !flags.command.is_empty();
+    let holder = Holder::current();
     wrapper::run(&flags.client_flags, has_job, async |endpoints, signals| {
-        lock(endpoints, name, value, flags, signals).await
+        let value = match purpose {
+            Purpose::Lock => holder.into_value(endpoints),
+            Purpose::Election(value) => value.to_vec(),
+        };
+        let contender = Contender {
+            name,
+            purpose,
+            value,
+        };
+        lock(endpoints, &contender, flags, signals).await
     })
 }
 
 /// Acquires the lock unless a signal arrives first, holds it, and always releases the lease.
 async fn lock(
     endpoints: &Endpoints,
-    name: &OsString,
-    value: &[u8],
+    contender: &Contender<'_>,
     flags: &HoldFlags,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     let mut lease = None;
     let acquired = tokio::select! {
-        acquired = acquire(endpoints, name, value, flags, &mut lease) => acquired.map_err(not_run),
+        acquired = acquire(endpoints, contender, flags, &mut lease) => acquired.map_err(not_run),
         failure = signals.interruption() => Err(failure),
     };
     let status = match acquired {
@@ -139,18 +171,17 @@ pub fn not_run(failure: Failure) -> Failure {
 /// that the caller can release it even if this is cancelled.
 async fn acquire<'a>(
     endpoints: &Endpoints,
-    name: &OsString,
-    value: &[u8],
+    contender: &Contender<'_>,
     flags: &HoldFlags,
     lease: &'a mut Option<LeaseKeeper>,
 ) -> Result<(Queue, Item, &'a LeaseKeeper), Failure> {
-    let queue = Queue::open(endpoints, name).await?;
-    let key = queue.join(lease, flags.ttl, value).await?;
+    let queue = Queue::open(endpoints, contender.name).await?;
+    let key = queue.join(lease, flags.ttl, &contender.value).await?;
     let keeper = lease.as_ref().expect("joining grants a lease");
-    let contended = Notify::new();
+    let first_owner = SetOnce::new();
     let acquired = async {
         let own_key = queue
-            .wait_for_turn(&key, keeper, || contended.notify_one())
+            .wait_for_turn(&key, keeper, |owner| drop(first_owner.set(owner.clone())))
             .await?;
         // A running job is terminated once `TERM_AT_PERCENT` of the TTL passes without a renewal.
         // After an outage, that point may be close. So if more than half of that time has already
@@ -162,12 +193,10 @@ async fn acquire<'a>(
     };
     // `--wait` counts only from the moment when another contender is found ahead of this one.
     let wait_expired = async {
-        contended.notified().await;
-        let seconds = flags.wait?;
-        sleep(Duration::from_secs(seconds.into())).await;
-        let message = match seconds {
-            0 => "the lock is held by another contender, and --wait is 0".to_string(),
-            _ => format!("timed out after {seconds} s waiting for another contender"),
+        let owner = first_owner.wait().await;
+        let message = match contender.purpose {
+            Purpose::Lock => wait_for_holder(&queue, owner, &key, flags.wait).await?,
+            Purpose::Election(_) => expire(flags.wait?, "another contender").await,
         };
         Some(Failure {
             // No server sent this error. The kind selects exit status 3.
@@ -181,6 +210,37 @@ async fn acquire<'a>(
         Some(failure) = wait_expired => Err(failure),
     };
     Ok((queue, own_key?, keeper))
+}
+
+/// Waits out `--wait`, and returns the error message.
+async fn expire(seconds: u32, owner: &str) -> String {
+    sleep(Duration::from_secs(seconds.into())).await;
+    match seconds {
+        0 => format!("the lock is held by {owner}, and --wait is 0"),
+        _ => format!("timed out after {seconds} s waiting for {owner}"),
+    }
+}
+
+/// Like [`expire`], but names the holder before and after the wait. Returns `None` if there is no limit.
+async fn wait_for_holder(
+    queue: &Queue,
+    owner: &Item,
+    own_key: &[u8],
+    seconds: Option<u32>,
+) -> Option<String> {
+    let owner = holder::describe(owner);
+    if seconds == Some(0) {
+        return Some(expire(0, &owner).await);
+    }
+    print_stderr(&format!("waiting for the lock, which is held by {owner}"));
+    let mut message = expire(seconds?, "another contender").await;
+    // A contender watches only its predecessor, so it may have missed a change of the holder.
+    if let Ok(Ok(Some(owner))) = timeout(HOLDER_TIMEOUT, queue.owner()).await
+        && queue::key_of(&owner).is_ok_and(|key| key != own_key)
+    {
+        message += &format!("; the lock is held by {}", holder::describe(&owner));
+    }
+    Some(message)
 }
 
 /// Holds the lock until the command exits or, without a command, until a signal arrives.

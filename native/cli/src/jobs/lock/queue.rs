@@ -264,12 +264,12 @@ impl Queue {
         Err(Failure::new("not_a_contender", detail))
     }
 
-    /// Waits until a key owns the lock, and returns its item. `on_wait` is called before each wait.
+    /// Waits until a key owns the lock, and returns its item. `on_wait` gets the owner before each wait.
     pub async fn wait_for_turn(
         &self,
         key: &[u8],
         keeper: &LeaseKeeper,
-        on_wait: impl Fn(),
+        on_wait: impl Fn(&Item),
     ) -> Result<Item, Failure> {
         let mut items = match self.contenders().await {
             Ok(items) => items,
@@ -292,7 +292,7 @@ impl Queue {
             let Some(predecessor) = items[..own_position].last() else {
                 return Ok(items.swap_remove(0));
             };
-            on_wait();
+            on_wait(&items[0]);
             items = self.wait_for_departure(predecessor, keeper).await?;
         }
     }
