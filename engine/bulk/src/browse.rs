@@ -9,10 +9,17 @@ use serde::Deserialize;
 const PAGE_KEYS: usize = 1_000;
 
 #[derive(Deserialize)]
-struct Page {
-    items: Vec<Entry>,
+struct Page<T> {
+    items: Vec<T>,
     next: Option<String>,
     restricted: bool,
+}
+
+/// A key or a folder.
+#[derive(Deserialize)]
+struct Name {
+    key: String,
+    key_base64: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -45,7 +52,7 @@ pub async fn for_each(
         is_write: false,
     };
     for _ in 0..MAX_KEYS / PAGE_KEYS {
-        let page: Page = decode(&send(transport, &request).await.result?)?;
+        let page: Page<Entry> = decode(&send(transport, &request).await.result?)?;
         for entry in &page.items {
             visit(
                 decode_bytes(&entry.key, entry.key_base64.as_deref())?,
@@ -59,4 +66,23 @@ pub async fn for_each(
         request.path = format!("{path}&next={next}");
     }
     Err(Error::TooLarge)
+}
+
+/// The first keys and folders with a prefix, and whether the user may read only part of that prefix.
+pub async fn first_names(
+    transport: &impl Transport,
+    prefix: &[u8],
+    limit: usize,
+) -> Result<(Vec<Bytes>, bool), Error> {
+    let prefix = percent_encode(prefix);
+    let request = Request {
+        path: format!("v1/browse?show=folders&limit={limit}&prefix={prefix}"),
+        range: None,
+        body: None,
+        is_write: false,
+    };
+    let page: Page<Name> = decode(&send(transport, &request).await.result?)?;
+    let names = page.items.iter();
+    let names = names.map(|name| decode_bytes(&name.key, name.key_base64.as_deref()));
+    Ok((names.collect::<Result<_, _>>()?, page.restricted))
 }

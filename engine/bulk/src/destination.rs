@@ -9,7 +9,7 @@
 
 use crate::escape::quoted;
 use crate::text::t;
-use crate::{Bytes, Error, parent_folder};
+use crate::{Bytes, Error, neighbor, parent_folder};
 use raftwerk_kv::MAX_KEY_BYTES;
 
 /// Replaces one prefix with another.
@@ -47,7 +47,9 @@ fn is_separator(byte: &u8) -> bool {
     b"/-:._|=#@,;+~\\\0".contains(byte)
 }
 
-fn ends_within_name(prefix: &[u8]) -> bool {
+/// Whether a prefix is neither empty nor ends in a separator.
+#[must_use]
+pub fn ends_within_name(prefix: &[u8]) -> bool {
     prefix.last().is_some_and(|byte| !is_separator(byte))
 }
 
@@ -149,7 +151,7 @@ impl Destination {
                 return Ok(());
             }
             folder(from, from.last().copied().unwrap_or(b'/'))
-        } else if keys.clone().any(|(_, next)| next == b'/') {
+        } else if neighbor::among(from, keys.clone().map(|(key, _)| key)).is_some() {
             folder(&with_slash, b'/')
         } else {
             // Without folders, `user1` may become `member-1`, and `a:host` may become `b:host`.

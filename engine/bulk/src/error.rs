@@ -111,6 +111,12 @@ fn cause(problem: &Problem) -> String {
         Unauthenticated => t!("batch.unauthenticated"),
         Denied => t!("batch.denied"),
         NoSpace => t!("batch.no_space"),
+        // Only the server knows the limit.
+        OverLimit => {
+            let detail = problem.detail.as_str();
+            let limit = detail.rsplit_once(". ").map_or(detail, |(limit, _)| limit);
+            return t!("batch.over_limit", limit);
+        }
         NoSuchRange => t!("batch.no_such_range"),
         Compacted => t!("batch.interrupted"),
         NoLeader | LeaderLost | Lost | NoMajority | Transferring => t!("batch.no_leader"),

@@ -1,4 +1,4 @@
-//! The export format, which `docs/use/files.md` describes.
+//! The export format, which `docs/reference/client.md` describes.
 
 mod parser;
 mod reader;
@@ -120,7 +120,13 @@ pub async fn export_old_values(transport: &impl Transport, plan: &Plan) -> Resul
         keys.extend(change.before.clone().map(|old| (change.key.clone(), old)));
         meter.count(0).await?;
     }
-    let prefix = parent_folder(common_prefix(keys.keys())).to_vec();
+    // The file lacks the unchanged keys, so an attempt to roll back by pruning with it would delete
+    // them. Without a prefix, that attempt is rejected.
+    let prefix = if plan.prunes {
+        Vec::new()
+    } else {
+        parent_folder(common_prefix(keys.keys())).to_vec()
+    };
     write(transport, &prefix, keys).await
 }
 

@@ -22,8 +22,10 @@ mod diff;
 mod error;
 mod escape;
 mod file;
+mod neighbor;
 mod plan;
 mod preflight;
+mod prune;
 mod read;
 mod requests;
 mod space;
@@ -33,13 +35,14 @@ mod undo;
 mod verify;
 
 pub use apply::{Outcome, apply};
-pub use destination::{Ambiguity, Destination};
+pub use destination::{Ambiguity, Destination, ends_within_name};
 pub use diff::{Diff, Hunk, unchanged};
 pub use error::{Access, Error};
 pub use escape::{escape_key, escape_line, is_binary, unescape_key};
 pub use file::{
     Document, Export, Format, export, export_at, export_found, export_old_values, parse,
 };
+pub use neighbor::find_neighbor;
 pub use plan::{Change, Kind, Operation, Plan, Selection, plan};
 pub use read::{Found, Stored};
 pub use requests::conditional_write;

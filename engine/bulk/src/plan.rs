@@ -8,7 +8,9 @@ use crate::text::t;
 use crate::transport::Meter;
 use crate::undo::undo;
 use crate::verify::{Baseline, Summary};
-use crate::{Bytes, Destination, Document, Error, Format, Phase, Stored, Transport, check_size};
+use crate::{
+    Bytes, Destination, Document, Error, Format, Phase, Stored, Transport, check_size, prune,
+};
 use std::sync::Arc;
 
 /// The source of a copy, rename or delete.
@@ -25,6 +27,8 @@ pub struct Selection {
 pub enum Operation {
     /// Writes the keys of a file, and leaves all other keys alone.
     Import(Arc<Document>, Destination),
+    /// Writes the keys of a file, and deletes the other keys of its folder, except leased ones.
+    ImportAndPrune(Arc<Document>, Destination),
     /// Copies keys, except leased ones.
     Copy(Selection, Destination),
     /// Copies keys, and deletes the source of each copy.
@@ -118,6 +122,8 @@ pub struct Plan {
     denied: Option<Error>,
     /// Whether this is an undo that starts with deletions, which are useful even if the rest does not fit.
     frees_space_first: bool,
+    /// Whether this is an import that deletes the keys that its file lacks.
+    pub(crate) prunes: bool,
     pub(crate) batches: Vec<Batch>,
     pub(crate) baseline: Baseline,
 }
@@ -153,7 +159,9 @@ impl Plan {
 pub async fn plan(transport: &impl Transport, operation: &Operation) -> Result<Plan, Error> {
     let mut plan = Plan::default();
     match operation {
-        Operation::Import(document, destination) => {
+        Operation::Import(document, destination)
+        | Operation::ImportAndPrune(document, destination) => {
+            plan.prunes = matches!(operation, Operation::ImportAndPrune(..));
             import(transport, document, destination, &mut plan).await?;
             check_file_prefix(transport, document, destination, &mut plan).await?;
             check_keys_only(document, &mut plan)?;
@@ -214,9 +222,12 @@ async fn import(
         writes.push(destination.map(key)?, value.clone(), None)?;
         meter.count(key.len()).await?;
     }
-    let folder = destination
-        .map(&document.folder())
-        .unwrap_or_else(|_| to.clone());
+    let folder = if plan.prunes {
+        prune::folder(document, destination)?
+    } else {
+        let folder = destination.map(&document.folder());
+        folder.unwrap_or_else(|_| to.clone())
+    };
     writes.compare(transport, &folder, plan).await
 }
 
@@ -393,7 +404,11 @@ impl Writes {
     ) -> Result<(), Error> {
         let summary = Summary::read(transport, folder).await?;
         let mut existing = 0;
-        let mut current = read::lookup(transport, &self.keys).await?.keys;
+        let mut current = if plan.prunes {
+            read::scan(transport, folder).await?.keys
+        } else {
+            read::lookup(transport, &self.keys).await?.keys
+        };
         let mut meter = Meter::new(transport, Phase::Planning, Some(self.keys.len()));
         let mut unchanged = Vec::new();
         let mut sources = Vec::new();
@@ -422,6 +437,18 @@ impl Writes {
             sources.extend(source);
         }
         plan.changes.append(&mut sources);
+        if plan.prunes {
+            let mut meter = Meter::new(transport, Phase::Planning, Some(current.len()));
+            for (key, stored) in current {
+                if stored.is_leased {
+                    plan.leased += 1;
+                } else {
+                    existing += 1;
+                    plan.changes.push(Change::deletion(key, stored));
+                }
+                meter.count(0).await?;
+            }
+        }
         plan.only_at_destination = summary
             .as_ref()
             .map(|summary| summary.keys.saturating_sub(existing));

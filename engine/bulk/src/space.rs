@@ -1,4 +1,4 @@
-//! Keeps an operation within `--quota-bytes`. One write beyond it raises an alarm that stops all writers.
+//! Keeps an operation within `--quota-bytes`. One write beyond it can raise an alarm that stops all writers.
 //!
 //! Replaced and deleted values count toward the quota until the leader compacts them, which it does
 //! once they take half of the free space. An operation that needs this space again therefore uses
