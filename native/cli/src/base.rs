@@ -3,6 +3,7 @@
 pub mod encoding;
 pub mod hints;
 pub mod inherited;
+pub mod input;
 pub mod output;
 pub mod process_one;
 pub mod progress;

@@ -17,7 +17,7 @@ pub use {crate::base::cluster_id, raftwerk_server::options::urls::member};
 use crate::base::output::{self, CommandKind, Failure, Output};
 use crate::base::{examples, hints, process_one, runtime};
 use crate::client::{ClientFlags, execute, run_client, run_streaming, run_with_array};
-use crate::cluster::{access, maintenance, member, record, status};
+use crate::cluster::{access, maintenance, member, record, status, top};
 use crate::jobs::{elect, lease, lock, register};
 use crate::keys::{files, kv, txn, watch};
 use crate::node::{self, config, variables};
@@ -124,6 +124,9 @@ enum CliCommand {
         #[command(flatten)]
         client_flags: ClientFlags,
     },
+    /// Show the busiest clients and the largest folders.
+    #[command(after_help = top::HELP)]
+    Top(top::TopFlags),
     /// Check node liveness. Exits with status 0 if the node responds.
     #[command(after_help = HEALTH_HELP)]
     Health {
@@ -157,7 +160,7 @@ enum CliCommand {
     /// Move all range replicas off a node to prepare it for removal.
     #[command(after_help = examples(&["drain 2", "drain 2 --undo"]))]
     Drain(range::DrainFlags),
-    /// Manage authentication, users and roles.
+    /// Manage authentication, users, roles and limits.
     #[command(after_help = access::HELP)]
     Access(access::AccessFlags),
     /// Examine a data directory or backup for corruption without modifying it.
@@ -355,21 +358,10 @@ pub fn main() -> ExitCode {
         CliCommand::Alarm(command) => maintenance::alarm(command),
         CliCommand::Range(command) => range::run(command),
         CliCommand::Drain(flags) => range::drain(&flags),
-        CliCommand::Access(flags) => {
-            let change = match &flags.command {
-                Some(access::AccessCommand::Init { file }) => {
-                    return run_client(
-                        &flags.client_flags,
-                        CommandKind::Write,
-                        async |endpoints| access::init::run(endpoints, file).await,
-                    );
-                }
-                Some(access::AccessCommand::Change(change)) => Some(change),
-                None => None,
-            };
-            let kind = change.map_or(CommandKind::Query, |_| CommandKind::Write);
-            run_client(&flags.client_flags, kind, async |endpoints| {
-                access::access(endpoints, change).await
+        CliCommand::Access(flags) => access::run(&flags),
+        CliCommand::Top(flags) => {
+            run_client(&flags.client_flags, CommandKind::Query, async |endpoints| {
+                top::top(endpoints, &flags).await
             })
         }
         CliCommand::Transfer {

@@ -2,8 +2,10 @@
 //! several families of commands share.
 
 pub mod backup_file;
+pub mod connection;
 pub mod credentials;
 pub mod endpoints;
+pub mod neighbor;
 pub mod ranges;
 
 use crate::base::output::{self, CommandKind, Failure, Output, StreamedArray};

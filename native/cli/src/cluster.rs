@@ -5,3 +5,4 @@ pub mod maintenance;
 pub mod member;
 pub mod record;
 pub mod status;
+pub mod top;

@@ -1,6 +1,7 @@
 //! `raftwerk export` and `raftwerk import`, and the operations that they share with the web UI.
 
 mod operations;
+mod prune;
 
 use crate::common::{Cluster, wait_for};
 use crate::launcher::PROGRAM;

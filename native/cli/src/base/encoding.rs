@@ -88,6 +88,11 @@ pub fn shell_quote(bytes: &[u8]) -> Option<String> {
     }
 }
 
+/// Quotes any bytes for a shell.
+pub fn argument(bytes: &[u8]) -> String {
+    shell_quote(bytes).unwrap_or_else(|| format!("$'{}'", bytes.escape_ascii()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

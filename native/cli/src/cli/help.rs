@@ -10,7 +10,7 @@ const COMMANDS: [Group; 7] = [
     ("RUN A CLUSTER", "play node config"),
     ("KEYS", "put get del list txn watch export import"),
     ("COORDINATION", "lease lock elect register"),
-    ("MONITORING", "status health alarm record"),
+    ("MONITORING", "status top health alarm record"),
     ("ADMINISTRATION", "member transfer range drain access compact"),
     ("BACKUP AND RECOVERY", "backup restore inspect recover"),
     (OTHER, ""),

@@ -537,6 +537,15 @@ pub fn failure_from_response(response: &Response) -> Failure {
     }
 }
 
+/// Explains the error of a node that predates a command's route.
+pub fn explain_missing_route(mut failure: Failure) -> Failure {
+    if failure.server_error == Some(ErrorKind::NoSuchPath) {
+        failure.detail +=
+            "\nThe node may be too old for this command. Upgrade it, or use another --endpoint";
+    }
+    failure
+}
+
 /// Parses the JSON body of a successful response.
 ///
 /// # Errors

@@ -1,15 +1,18 @@
-//! `access`: manages users and roles.
+//! `access`: manages users, roles and limits.
 
-pub mod init;
+mod apply;
+mod init;
+mod limits;
+mod reach;
 mod trusted;
 
 use crate::base::encoding::escape_bytes;
 use crate::base::hints;
-use crate::base::output::{Failure, Output, warn};
+use crate::base::output::{CommandKind, Failure, Output, warn};
 use crate::base::terminal::read_hidden;
-use crate::client::ClientFlags;
 use crate::client::credentials::{ACCESS_PATH, is_file_name, password_from};
 use crate::client::endpoints::{Endpoints, parse_json};
+use crate::client::{ClientFlags, run_client};
 use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -19,11 +22,12 @@ use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::PathBuf;
+use std::process::ExitCode;
 use std::time::Duration;
 
 pub const HELP: &str = "\
-Without a subcommand, lists users and roles. A password of `-` is read from standard input, or from
-a hidden prompt on a terminal.
+Without a subcommand, lists users, roles and limits. A password of `-` is read from standard input, or
+from a hidden prompt on a terminal.
 
 Examples:
   raftwerk access init root.password
@@ -31,7 +35,8 @@ Examples:
   raftwerk access add-role shop
   raftwerk access permit shop readwrite shop/ --prefix
   raftwerk access add-user ada -
-  raftwerk access grant ada shop";
+  raftwerk access grant ada shop
+  raftwerk access limit-bytes shop/ 10MiB";
 
 /// Extra time for the `enable` request. While a range is unavailable, a node with the default timing
 /// delays its response for this long.
@@ -45,8 +50,13 @@ pub enum AccessCommand {
         /// File whose first line is the password for `root`.
         file: PathBuf,
     },
+    /// Make users, roles, grants and limits match a file.
+    #[command(after_help = apply::HELP)]
+    Apply(apply::ApplyFlags),
     #[command(flatten)]
     Change(AccessChange),
+    #[command(flatten)]
+    Limit(limits::LimitCommand),
 }
 
 /// Flags of `access`.
@@ -59,14 +69,25 @@ pub struct AccessFlags {
     pub client_flags: ClientFlags,
 }
 
-/// `access [CHANGE]`.
-pub async fn access(
-    endpoints: &Endpoints,
-    change: Option<&AccessChange>,
-) -> Result<Output, Failure> {
-    let Some(change) = change else {
-        return list(endpoints).await;
+/// `access [SUBCOMMAND]`.
+pub fn run(flags: &AccessFlags) -> ExitCode {
+    let kind = match &flags.command {
+        None => CommandKind::Query,
+        Some(AccessCommand::Apply(apply)) if apply.dry_run => CommandKind::Query,
+        Some(_) => CommandKind::Write,
     };
+    run_client(&flags.client_flags, kind, async |endpoints| {
+        match &flags.command {
+            None => list(endpoints).await,
+            Some(AccessCommand::Init { file }) => init::run(endpoints, file).await,
+            Some(AccessCommand::Apply(flags)) => apply::run(endpoints, flags).await,
+            Some(AccessCommand::Change(change)) => check_and_send(endpoints, change).await,
+            Some(AccessCommand::Limit(command)) => limits::run(endpoints, command).await,
+        }
+    })
+}
+
+async fn check_and_send(endpoints: &Endpoints, change: &AccessChange) -> Result<Output, Failure> {
     if let AccessChange::Permit {
         key,
         prefix: true,
@@ -77,6 +98,16 @@ pub async fn access(
     {
         let message = "an empty KEY matches every key; add --all to permit all keys";
         return Err(Failure::new("usage", message));
+    }
+    if let AccessChange::Permit {
+        role,
+        key,
+        prefix: true,
+        literal_prefix: false,
+        ..
+    } = change
+    {
+        reach::check(endpoints, &[(role.as_str(), key.as_str())]).await?;
     }
     // `etcdctl user add` and --user take NAME:PASSWORD, which would make the password part of the name.
     if let AccessChange::AddUser { user, .. } = change
@@ -96,6 +127,14 @@ pub async fn access(
         AccessChange::Enable { .. } => trusted::describe(endpoints).await,
         _ => note(change),
     };
+    send(endpoints, change, note).await
+}
+
+async fn send(
+    endpoints: &Endpoints,
+    change: &AccessChange,
+    note: Option<String>,
+) -> Result<Output, Failure> {
     let lacks_password = matches!(change, AccessChange::AddUser { password: None, .. });
     let mut change = json!(change);
     // The password `-` is read from standard input.
@@ -180,43 +219,58 @@ fn prompt_password() -> Result<String, Failure> {
     password_from(&password[..])
 }
 
+async fn fetch(endpoints: &Endpoints) -> Result<AccessList, Failure> {
+    let request = endpoints.request(Method::GET, ACCESS_PATH, Bytes::new());
+    parse_json(&request.await?.1)
+}
+
 async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
-    let list: AccessList = parse_json(
-        &endpoints
-            .request(Method::GET, ACCESS_PATH, Bytes::new())
-            .await?
-            .1,
-    )?;
+    let list = fetch(endpoints).await?;
     let text = render(&list);
     Ok(Output::line(json!(list), text))
 }
 
 fn render(list: &AccessList) -> String {
-    let text = |name: &str| escape_bytes(name.as_bytes());
     let state = if list.enabled { "enabled" } else { "disabled" };
     let mut lines = vec![format!("authentication is {state}")];
     for (name, roles) in &list.users {
-        lines.push(format!("user {}: {}", text(name), text(&roles.join(", "))));
+        lines.push(format!("user {name}: {}", roles.join(", ")));
     }
     for (name, permissions) in &list.roles {
-        lines.push(format!("role {}", text(name)));
-        for KeyPermission { right, key, end } in permissions {
-            // As in etcd, an empty end means a single key, and a NUL byte means no upper bound.
-            let is_prefix = matches!(
-                Keys::prefix(key.as_bytes()),
-                Keys::Between(_, prefix_end) if prefix_end[..] == *end.as_bytes()
-            );
-            let keys = match end.as_str() {
-                "" => format!("only the key {}", text(key)),
-                "\0" if matches!(key.as_str(), "" | "\0") => "all keys".to_string(),
-                _ if is_prefix => format!("all keys with the prefix {}", text(key)),
-                "\0" => format!("from {}", text(key)),
-                end => format!("from {} below {}", text(key), text(end)),
-            };
-            lines.push(format!("  {} {keys}", right.name()));
+        lines.push(format!("role {name}"));
+        for permission in permissions {
+            lines.push(format!("  {}", describe_permission(permission)));
         }
     }
-    lines.join("\n")
+    for (prefix, bytes) in &list.byte_limits {
+        lines.push(limits::describe_bytes(prefix, *bytes));
+    }
+    for (role, watches) in &list.watch_limits {
+        lines.push(limits::describe_watches(role, *watches));
+    }
+    let lines = lines.iter().map(|line| escape_bytes(line.as_bytes()));
+    Vec::from_iter(lines).join("\n")
+}
+
+/// The caller must escape the result.
+fn describe_permission(permission: &KeyPermission) -> String {
+    let KeyPermission { right, key, end } = permission;
+    // As in etcd, an empty end means a single key, and a NUL byte means no upper bound.
+    let keys = match end.as_str() {
+        "" => format!("only the key {key}"),
+        "\0" if matches!(key.as_str(), "" | "\0") => "all keys".to_string(),
+        _ if is_prefix(permission) => format!("all keys with the prefix {key}"),
+        "\0" => format!("from {key}"),
+        end => format!("from {key} below {end}"),
+    };
+    format!("{} {keys}", right.name())
+}
+
+fn is_prefix(permission: &KeyPermission) -> bool {
+    matches!(
+        Keys::prefix(permission.key.as_bytes()),
+        Keys::Between(_, end) if end[..] == *permission.end.as_bytes()
+    )
 }
 
 #[cfg(test)]
@@ -232,8 +286,6 @@ mod tests {
             end: end.into(),
         });
         let list = AccessList {
-            enabled: false,
-            users: [].into(),
             roles: [("r".to_string(), permissions.into())].into(),
             ..AccessList::default()
         };

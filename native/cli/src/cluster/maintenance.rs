@@ -16,6 +16,7 @@ use std::process::ExitCode;
 pub const HELP: &str = "\
 Example: recover from a NOSPACE alarm.
   raftwerk alarm list
+  raftwerk top
   raftwerk del cache/ --prefix --yes
   raftwerk compact
   raftwerk alarm disarm

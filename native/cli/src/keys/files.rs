@@ -1,19 +1,18 @@
 //! `export` and `import`: keys as a text file. The logic is in `raftwerk_bulk`.
 
 mod backup;
-mod connection;
 mod preview;
 mod save;
 mod write;
 
-use crate::base::encoding::shell_quote;
-use crate::base::hints;
+use crate::base::encoding::argument;
 use crate::base::output::{self, CommandKind, Failure, Output, StreamedArray, print_stderr, warn};
+use crate::base::{hints, input};
 use crate::client::backup_file::is_backup;
+use crate::client::connection::Connection;
 use crate::client::endpoints::Endpoints;
 use crate::client::{ClientFlags, execute, run_with_array};
 use clap::Args;
-use connection::Connection;
 use raftwerk_bulk::{
     Ambiguity, Bytes, Destination, Document, Error, Kind, MAX_FILE_BYTES, Operation, Plan,
     Selection, escape_key,
@@ -22,8 +21,6 @@ use raftwerk_wire::encoding::decode_text;
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::{Value, json};
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -39,11 +36,12 @@ The limit is 64 MiB or 500,000 keys. See docs/use/files.md.";
 pub const IMPORT_HELP: &str = "\
 Examples:
   raftwerk import staging.json --prefix config/prod/ --dry-run
+  raftwerk import prod.json --prune
   etcdctl get --prefix app/ -w json | raftwerk import -
 
-An import deletes nothing, skips keys with a lease, and stops if another client changes one of its
-keys. It is atomic if the changes fit in one transaction: 128 keys and 2 MiB in one range. Exit status
-2 means that it may be incomplete; repeat the command to finish it.
+An import deletes nothing without --prune, skips keys with a lease, and stops if another client changes
+one of its keys. It is atomic if the changes fit in one transaction: 128 keys and 2 MiB in one range.
+Exit status 2 means that it may be incomplete; repeat the command to finish it.
 
 The limit is 64 MiB or 500,000 keys. See docs/use/files.md.";
 
@@ -79,7 +77,10 @@ pub struct ImportFlags {
     /// Accept a prefix that ends in the middle of a name, and join it to the keys as it is.
     #[arg(long)]
     literal_prefix: bool,
-    /// First export the values that the import replaces to this new file. --dry-run does not write it.
+    /// Also delete the keys under the prefix that the file lacks, except those with a lease. The prefix must come from the file or --prefix, and end in a separator.
+    #[arg(long)]
+    prune: bool,
+    /// First export the values that the import replaces or deletes to this new file. --dry-run does not write it.
     #[arg(long, value_name = "FILE")]
     save_old: Option<PathBuf>,
     /// Print the differences without changing anything.
@@ -275,13 +276,8 @@ fn display(path: &Path) -> String {
 }
 
 async fn prepare(connection: &Connection<'_>, flags: &ImportFlags) -> Result<Operation, Failure> {
-    let name = if flags.file == Path::new("-") {
-        "standard input".into()
-    } else {
-        display(&flags.file)
-    };
-    let file = read(&flags.file)
-        .map_err(|err| Failure::new("input", format!("cannot read {name}: {err}")))?;
+    let name = input::name(&flags.file);
+    let file = input::read(&flags.file, MAX_FILE_BYTES)?;
     if raftwerk_disk::backup::BackupError::check_magic(&file).is_ok() {
         let detail = format!(
             "{name} is a backup, not an export: use `raftwerk restore`, or extract a prefix with \
@@ -309,20 +305,6 @@ fn is_other_text(file: &[u8]) -> bool {
     })
 }
 
-fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let input: Box<dyn Read> = if path == Path::new("-") {
-        Box::new(io::stdin())
-    } else {
-        Box::new(File::open(path)?)
-    };
-    let mut bytes = Vec::new();
-    // One extra byte lets the parser detect an oversized file.
-    input
-        .take(MAX_FILE_BYTES as u64 + 1)
-        .read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
 fn operation(document: Document, flags: &ImportFlags) -> Result<Operation, Failure> {
     let bytes = |arg: &OsString| Bytes::from(arg.as_bytes());
     let stripped = flags.strip_prefix.as_ref().map(bytes);
@@ -340,7 +322,11 @@ fn operation(document: Document, flags: &ImportFlags) -> Result<Operation, Failu
         to,
         is_literal: flags.literal_prefix,
     };
-    Ok(Operation::Import(document.into(), destination))
+    Ok(if flags.prune {
+        Operation::ImportAndPrune(document.into(), destination)
+    } else {
+        Operation::Import(document.into(), destination)
+    })
 }
 
 /// Explains how to request either meaning of an ambiguous prefix.
@@ -370,11 +356,6 @@ fn alternatives(ambiguity: &Ambiguity) -> String {
     )
 }
 
-/// Quotes a prefix for a shell.
-pub fn argument(prefix: &[u8]) -> String {
-    shell_quote(prefix).unwrap_or_else(|| format!("$'{}'", prefix.escape_ascii()))
-}
-
 fn nothing_changed(mut failure: Failure) -> Failure {
     failure.detail += ". Nothing was changed";
     failure
@@ -383,9 +364,19 @@ fn nothing_changed(mut failure: Failure) -> Failure {
 fn report(plan: &Plan, flags: &ImportFlags) -> Output {
     let created = plan.count(Kind::Create);
     let changed = plan.count(Kind::Update);
+    let deleted = plan.count(Kind::Delete);
+    let counts = |[create, change, delete]: [&str; 3]| {
+        let created = keys(created);
+        if flags.prune {
+            format!("{create} {created}, {change} {changed} and {delete} {deleted}")
+        } else {
+            format!("{create} {created} and {change} {changed}")
+        }
+    };
     let mut json = json!({
         "created": created,
         "changed": changed,
+        "deleted": deleted,
         "unchanged": plan.unchanged,
         "leased": plan.leased,
         "only_at_destination": plan.only_at_destination,
@@ -394,12 +385,12 @@ fn report(plan: &Plan, flags: &ImportFlags) -> Output {
     });
     let mut text = String::new();
     if !flags.dry_run {
-        text += &format!("created {} and changed {changed}", keys(created));
+        text += &counts(["created", "changed", "deleted"]);
     } else if flags.client_flags.json {
         json["changes"] = json!([]);
     } else {
         text.extend(plan.changes.iter().map(preview::text));
-        text += &format!("would create {} and change {changed}", keys(created));
+        text += &counts(["would create", "change", "delete"]);
     }
     text += &format!("; {} unchanged{}", plan.unchanged, skipped(plan.leased));
     if flags.dry_run && plan.rejection().is_none() {
@@ -411,7 +402,7 @@ fn report(plan: &Plan, flags: &ImportFlags) -> Output {
     }
     let others = plan
         .only_at_destination
-        .filter(|count| flags.dry_run && *count > 0);
+        .filter(|count| flags.dry_run && !flags.prune && *count > 0);
     Output {
         note: others
             .map(|count| format!("would keep {} found only at the destination", keys(count))),

@@ -13,7 +13,7 @@ use crate::base::encoding::{
 };
 use crate::base::output::{Failure, Output};
 use crate::client::endpoints::{Endpoints, invalid_response, parse_json};
-use crate::client::{ClientFlags, read_mode};
+use crate::client::{ClientFlags, neighbor, read_mode};
 use clap::Args;
 use delete_prefix::delete_prefix;
 use hyper::body::Bytes;
@@ -98,6 +98,9 @@ pub struct DelFlags {
     /// With --prefix, allow an empty KEY, which matches every key.
     #[arg(long, requires = "prefix")]
     all: bool,
+    /// With --prefix, allow a KEY such as `data`, which matches the folder data/ but also database/.
+    #[arg(long, requires = "prefix", conflicts_with_all = ["condition", "prev"])]
+    literal_prefix: bool,
     /// With --prefix, first export the keys to this new file, and stop if one of them changes.
     #[arg(long, value_name = "FILE", requires = "prefix", conflicts_with_all = ["condition", "prev"])]
     save_old: Option<PathBuf>,
@@ -179,6 +182,9 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
         if key.is_empty() && !flags.all {
             let message = "an empty KEY matches every key; add --all to delete all keys";
             return Err(Failure::new("usage", message));
+        }
+        if !flags.literal_prefix {
+            neighbor::check(endpoints, &key, /* reserved */ &[]).await?;
         }
         let mut output = match &flags.save_old {
             Some(file) if !flags.dry_run => {

@@ -73,6 +73,8 @@ const TABLE: &[Row] = &[
     (EveryRange, "export a/k --output f; $ import f --prefix d/{n}k --literal-prefix --dry-run", 0, &[("k1009", 1)]),
     (EveryRange, "export a/k --output f; $ import f --prefix d/{n}k --literal-prefix --dry-run --user ada:pw", 1, &[("k1009", 1)]),
     (EveryRange, "put m/a 1; put m/z 1; export m/ --output f; del m/ --prefix; $ import f; list m/", 0, &[("m/a", 1), ("m/z", 1)]),
+    (EveryRange, "export m/ --output f; put m/b 1; put m/y 1; $ import f --prune; list m/", 0, &[("m/b", 0), ("m/y", 0), ("m/z", 1)]),
+    (EveryRange, "put c/k/x 1; $ del c/k --prefix; del c/k/x", 1, &[("--literal-prefix", 1)]),
     (EveryRange, "backup m{n}; del m/ --prefix; $ restore m{n} --overwrite; list m/", 0, &[("m/a", 1), ("m/z", 1)]),
     (Unrelated, "$ lease grant 600 --id 4242{n}", 0, &[("4242", 1)]),
     (EveryRange, "$ lease list", 0, &[("4242", 2), ("101009", 1), ("low", MANY + 1)]),
@@ -97,6 +99,7 @@ const TABLE: &[Row] = &[
     (Unrelated, "$ alarm list", 0, &[("no active alarms", 1)]),
     (Unrelated, "$ alarm disarm", 0, &[("no active alarms", 1)]),
     (Unrelated, "$ status", 0, &[]),
+    (EveryRange, "$ top", 0, &[("a/", 1), ("c/", 1)]),
     (Unrelated, "$ health", 0, &[("alive", 1)]),
     (Unrelated, "$ record run{n}.json", 0, &[(".json", 1)]),
     (Unrelated, "$ bench --requests 3 --clients 1; list bench/ --keys", 0, &[("bench/", 3)]),
@@ -108,6 +111,11 @@ const TABLE: &[Row] = &[
     (Unrelated, "$ access grant u{n} team{n}", 0, &[]),
     (Unrelated, "$ access permit team{n} read shop*", 0, &[("no wildcards", 1)]),
     (Unrelated, "$ access", 0, &[("team", 4), ("shop*", 2)]),
+    (Unrelated, "$ access limit-bytes z{n}/ 1MiB; access", 0, &[("prefix z0/: 1.0 MiB", 1)]),
+    (Unrelated, "$ access unlimit-bytes z{n}/; access", 0, &[("z0/", 0)]),
+    (Unrelated, "$ access limit-watches team{n} 5", 0, &[]),
+    (Unrelated, "$ access unlimit-watches team{n}; access", 0, &[("role team0:", 0)]),
+    (Unrelated, "$ access apply teams.json --dry-run", 0, &[("eve", 1)]),
     (Unrelated, "$ access forbid team{n} shop*", 0, &[]),
     (Unrelated, "$ access revoke u{n} team{n}", 0, &[]),
     (Unrelated, "$ access delete-role team{n}", 0, &[]),
@@ -204,6 +212,8 @@ async fn prepare() -> (Cluster, u64) {
         );
     }
     std::fs::write(cluster.directory().join("password"), "pw").unwrap();
+    let teams = r#"{"users": {"eve": []}, "roles": {}}"#;
+    std::fs::write(cluster.directory().join("teams.json"), teams).unwrap();
     let password = cluster.directory().join("password");
     output_of(&cluster, &format!("access init {}", password.display()));
     (cluster, empty.revision)

@@ -21,6 +21,7 @@ fn stored_text_cannot_control_a_terminal() {
     let value = "evil\u{1b}[2K\u{9b}2K\u{202e}good\n\tline";
     stdout_of(&cluster, &["put", "key", value]);
     stdout_of(&cluster, &["access", "add-role", "evil\u{202e}"]);
+    stdout_of(&cluster, &["put", "evil\u{202e}/\u{1b}[2K", ""]);
     assert_eq!(output_of(&cluster, "get key"), value);
     for line in [
         "get key",
@@ -28,6 +29,7 @@ fn stored_text_cannot_control_a_terminal() {
         "list",
         "watch key --from 1 --count 1",
         "access",
+        "top",
         "put key 1 --prev",
     ] {
         let output = on_terminal(&cluster, &format!("raftwerk {line}")).output();

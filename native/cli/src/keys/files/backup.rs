@@ -1,8 +1,8 @@
 //! `export --from`: reads the keys from a backup instead of the cluster.
 
-use super::connection::Connection;
 use crate::base::output::{Failure, print_stderr};
 use crate::client::backup_file::BackupFile;
+use crate::client::connection::Connection;
 use raftwerk_bulk::{Export, Found, Stored, escape_key};
 use raftwerk_disk::backup::BackupError;
 use raftwerk_kv::Keys;

@@ -1,7 +1,7 @@
 //! Formats the changes of `import --dry-run`.
 
 use crate::base::encoding::base64_if_binary;
-use raftwerk_bulk::{Change, Diff, Plan, escape_key, escape_line, is_binary};
+use raftwerk_bulk::{Change, Diff, Kind, Plan, escape_key, escape_line, is_binary};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -29,6 +29,10 @@ pub fn id(plan: &Plan) -> String {
             hash.update((bytes.len() as u64).to_le_bytes());
             hash.update(bytes);
         }
+        // A deletion differs from an empty value.
+        if change.after.is_none() {
+            hash.update(u64::MAX.to_le_bytes());
+        }
     }
     let digest: [u8; 32] = hash.finalize().into();
     let head = digest.first_chunk().expect("a digest has 32 bytes");
@@ -51,15 +55,13 @@ pub fn json(change: &Change) -> Value {
 }
 
 pub fn text(change: &Change) -> String {
-    let verb = if change.before.is_some() {
-        "change"
-    } else {
-        "create"
+    let old = old_value(change).unwrap_or_default();
+    let new = change.after.as_deref().unwrap_or_default();
+    let (verb, diff) = match change.kind() {
+        Kind::Create => ("create", whole('+', new)),
+        Kind::Update => ("change", diff(old, new)),
+        Kind::Delete => ("delete", whole('-', old)),
     };
-    let diff = diff(
-        old_value(change),
-        change.after.as_deref().unwrap_or_default(),
-    );
     format!("{verb} {}\n{diff}", escape_key(&change.key))
 }
 
@@ -76,18 +78,22 @@ fn readable(value: &[u8]) -> String {
     text
 }
 
-fn diff(old: Option<&[u8]>, new: &[u8]) -> String {
+fn marked(sign: char, line: &str) -> String {
+    format!("  {sign} {}\n", escape_line(line))
+}
+
+fn whole(sign: char, value: &[u8]) -> String {
+    let text = readable(value);
+    text.split('\n').map(|line| marked(sign, line)).collect()
+}
+
+fn diff(old: &[u8], new: &[u8]) -> String {
     let mut text = String::new();
     let mut print = |sign: char, lines: &[&str]| {
-        for line in lines {
-            text += &format!("  {sign} {}\n", escape_line(line));
-        }
+        text.extend(lines.iter().map(|line| marked(sign, line)));
     };
+    let old = readable(old);
     let new = readable(new);
-    let Some(old) = old.map(readable) else {
-        print('+', &Vec::from_iter(new.split('\n')));
-        return text;
-    };
     let diff = Diff::new(&old, &new);
     for note in &diff.endings {
         print('!', &[note]);
@@ -111,13 +117,13 @@ mod tests {
 
     #[test]
     fn invisible_and_binary_differences_are_printed() {
-        assert_eq!(diff(Some(b"a"), b"a "), "  - a\n  + a\\x20\n");
+        assert_eq!(diff(b"a", b"a "), "  - a\n  + a\\x20\n");
         assert_eq!(
-            diff(Some(b"\0a"), b"\0b"),
+            diff(b"\0a", b"\0b"),
             "    (2-byte binary value)\n  - 0061\n  + 0062\n"
         );
         assert_eq!(
-            diff(Some(b"a\r\nb"), b"a\nc"),
+            diff(b"a\r\nb", b"a\nc"),
             "  ! line endings change to LF in line 1\n    a\n  - b\n  + c\n"
         );
     }

@@ -1,8 +1,8 @@
 //! Applies a plan: saves the old values, writes the changes, and checks the result.
 
-use super::connection::Connection;
 use super::{display, keys, nothing_changed, save};
 use crate::base::output::{Failure, print_stderr, warn};
+use crate::client::connection::Connection;
 use raftwerk_bulk::{Outcome, Plan};
 use std::path::Path;
 

@@ -1,8 +1,8 @@
 //! The commands that bring back the keys of a `del --prefix`.
 
+use crate::base::encoding::argument;
 use crate::base::progress::Progress;
 use crate::client::ClientFlags;
-use crate::keys::files::argument;
 use raftwerk_wire::client::ListPage;
 use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt;

@@ -160,7 +160,7 @@ fn warnings(plan: &Migration, metrics: &ClusterMetrics) -> Vec<String> {
         && target_bytes_after > quota / 5 * 4
     {
         lines.push(format!(
-            "Warning: {target} will hold up to {}. At the quota of {}, the whole cluster rejects new data.",
+            "Warning: {target} will hold up to {}. At the quota of {}, it rejects new data.",
             format_size(target_bytes_after),
             format_size(quota)
         ));
