@@ -248,10 +248,19 @@ GUIDES = [
     Guide(
         "docs/operate/runbook.md",
         DEPLOYED + "raftwerk put old/1 unused; mkdir leaked; cp *.password leaked",
-        before={"rescue.key": "raftwerk access; mv root.password leaked/lost.password"},
-        # A node has just restarted.
-        replace={"rm rescue.key": "cp rescue.key leaked; rm rescue.key\n" + HEALTHY},
-        check="""raftwerk get shop/open --user shop --password-file shop.password
+        before={
+            "rescue.key": "raftwerk access; mv root.password leaked/lost.password",
+            "lock nightly": """raftwerk lock nightly -- sleep 600 &
+                eventually 'raftwerk list nightly/ | grep pid'""",
+        },
+        replace={
+            # A node has just restarted.
+            "rm rescue.key": "cp rescue.key leaked; rm rescue.key\n" + HEALTHY,
+            "-- true": "-- true || test $? = 3",
+        },
+        check="""kill $(raftwerk list nightly/ | cut -f2 | jq .pid)
+            raftwerk lock nightly --wait 60 -- true
+            raftwerk get shop/open --user shop --password-file shop.password
             for login in shop:shop root:root root:lost; do
               raftwerk get shop/open --user ${login%:*} \\
                 --password-file leaked/${login#*:}.password 2> rejection || true
@@ -271,6 +280,30 @@ GUIDES = [
             + "unset RAFTWERK_ENDPOINT RAFTWERK_CACERT"
         },
         check="raftwerk put shop/open yes --user ada --password-file ada.password",
+    ),
+    Guide(
+        "docs/operate/share.md",
+        CLUSTER
+        + """echo secret > root.password; raftwerk access init root.password
+        export RAFTWERK_USER=root RAFTWERK_PASSWORD_FILE=root.password""",
+        before={
+            "raftwerk top": """eventually 'raftwerk top --json |
+                jq -e ".clients[0].user == \\"search-1\\" and .bytes > 102400"'""",
+            "--save-old": "as_user search-1 watch search/cache/ --prefix & WATCH=$!\n"
+            + "eventually 'raftwerk top --json | jq -e \"any(.clients[]; .watches > 0)\"'",
+            'del(.users["shop-1"])': "as_user shop-1 get shop/open; as_user shop-2 get shop/open",
+            '"workers": "8"': "eventually 'grep debug loaded.json'",
+        },
+        # The loop survives the loss of its node, and reloads once per change.
+        check="""if wait $WATCH; then false; fi
+            if as_user shop-1 get shop/open; then false; fi
+            test -z "$(raftwerk list search/)"
+            eventually 'grep 8 loaded.json'
+            if grep debug loaded.json; then false; fi
+            stop_node n1; raftwerk node --data n1 2>> n1.log &
+            eventually 'raftwerk put shop/config/workers 16'
+            eventually 'grep 16 loaded.json'
+            test $(grep -c reloaded reload.log) = 3""",
     ),
     Guide(
         "docs/reference/security.md",

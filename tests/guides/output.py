@@ -40,7 +40,8 @@ class Terminal:
 
 
 def form(text: str) -> str:
-    """The text without what varies between runs: numbers, IDs, padding and the order of rows."""
+    """The text without what varies between runs: numbers, sizes, IDs, padding and row order."""
+    text = re.sub(r"\b[\d.]+ (?:[KMG]i)?B\b", "0 B", text)
     text = re.sub(r"\b[0-9a-f]{8,}\b|\d+", "0", text)
     lines = [" ".join(line.split()) for line in text.strip().splitlines()]
     result = []
