@@ -47,8 +47,8 @@ pub struct Progress {
     has_lost_files: AtomicBool,
     file_checker: OnceLock<FileChecker<DirFiles>>,
     watches: Watches,
-    /// When this leader last rejected a write for its quota, and the store's size at that time.
-    quota_rejection: Mutex<Option<(Instant, u64)>>,
+    /// When this leader last rejected a write for its quota, unless the store has shrunk since.
+    quota_rejection: Mutex<Option<Instant>>,
 }
 
 impl Progress {
@@ -71,6 +71,9 @@ impl Progress {
             self.has_seen_leader.store(true, Relaxed);
         }
         self.keys.store(store.keys() as u64, Relaxed);
+        if store.bytes() < self.bytes() {
+            *self.quota_rejection.lock() = None;
+        }
         self.bytes.store(store.bytes(), Relaxed);
         self.history_bytes.store(store.history_bytes(), Relaxed);
         self.is_leader.store(view.role() == Role::Leader, Relaxed);
@@ -177,13 +180,13 @@ impl Progress {
 
     /// Records that a write would have taken the store above its quota.
     pub fn on_quota_rejection(&self) {
-        *self.quota_rejection.lock() = Some((Instant::now(), self.bytes()));
+        *self.quota_rejection.lock() = Some(Instant::now());
     }
 
     /// Whether that has happened in the last minute, and the store has not shrunk since.
     pub fn has_rejected_for_quota(&self) -> bool {
         let rejection = *self.quota_rejection.lock();
-        rejection.is_some_and(|(at, bytes)| at.elapsed() < REJECTION_TIME && self.bytes() >= bytes)
+        rejection.is_some_and(|at| at.elapsed() < REJECTION_TIME)
     }
 
     /// The memory that the history uses.

@@ -102,4 +102,22 @@ async fn with_ranges_a_full_group_stops_only_its_own_writes() {
         );
         assert_eq!(cluster.metric(1, "alarms").await, 0);
     }
+
+    // Freeing space ends the problem, even if the group then grows to its former size.
+    assert_eq!(cluster.client(1).delete("/v1/kv/logs/1").await.status, 200);
+    assert_eq!(cluster.client(1).post("/v1/compact", "").await.status, 200);
+    let larger = "x".repeat(50 << 10);
+    assert_eq!(
+        cluster.put(1, "logs/2", larger.as_bytes()).await.status,
+        200
+    );
+    for id in 1..=4 {
+        let problems = cluster.status(id).await.problems;
+        assert!(
+            problems
+                .iter()
+                .all(|it| it.range.as_deref() != Some("logs")),
+            "{problems:?}"
+        );
+    }
 }
