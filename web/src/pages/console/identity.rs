@@ -105,3 +105,39 @@ pub fn Identity(props: &IdentityProps) -> Html {
         </p>
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::live::Member;
+    use raftwerk_wire::metrics::ClusterMetrics;
+
+    #[test]
+    fn the_header_names_a_warning_only_if_nothing_is_worse() {
+        let warning = r#"{"severity":"warning","kind":"other","message":"Slow.","remedy":""}"#;
+        let mut cached = CachedStats::default();
+        cached.stats = Some(ClusterMetrics {
+            problems: vec![serde_json::from_str(warning).unwrap()],
+            ..ClusterMetrics::default()
+        });
+        let header = |third: Condition| {
+            let member = |(id, condition)| Member {
+                id,
+                condition,
+                is_undated: false,
+                term: 1,
+                leader: Some(1),
+            };
+            let conditions = [Condition::Up, Condition::Up, third];
+            let state = State {
+                members: (1..).zip(conditions).map(member).collect(),
+                voter_sets: vec![vec![1, 2, 3]],
+                cuts: Vec::new(),
+            };
+            let summary = Summary::of(&state, 0, &cached);
+            (summary.health, summary.problem.is_some())
+        };
+        assert_eq!(header(Condition::Up), (Health::Warning, true));
+        assert_eq!(header(Condition::Down), (Health::Degraded, false));
+    }
+}

@@ -6,7 +6,9 @@ use crate::model::action::{Action, Selection};
 use crate::source::ranges::labels::name_list;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::ranges::{Health, RangeChange, RangeChangeError, RangesView, check_name};
+use raftwerk_wire::ranges::{
+    Health, RangeChange, RangeChangeError, RangeMap, RangesView, check_name,
+};
 use raftwerk_wire::view::NodeCondition;
 use wasm_bindgen::JsCast;
 use web_sys::HtmlInputElement;
@@ -180,18 +182,22 @@ impl RangesProps {
     /// time before the view was opened.
     fn decisions(&self) -> Html {
         let map = &self.scene.view.map;
-        let mut newest_first =
-            Vec::from_iter((0..=map.generation).rev().zip(map.localized_decisions()));
-        // A flag that every node has, such as `--keep-size`, gives the same sentence for each.
-        newest_first.dedup_by(|(_, a), (_, b)| a == b);
         let row = |(number, reason): (u64, String)| {
             html! { <li key={number} value={number.to_string()}>{ reason }</li> }
         };
         html! { <>
             <h2>{ if map.is_unused() { t!("ranges.no-decisions") } else { t!("ranges.latest-decisions") } }</h2>
-            <ol id="decisions">{ for newest_first.into_iter().map(row) }</ol>
+            <ol id="decisions">{ for numbered_decisions(map).into_iter().map(row) }</ol>
         </> }
     }
+}
+
+/// The map's decisions with their numbers, newest first.
+fn numbered_decisions(map: &RangeMap) -> Vec<(u64, String)> {
+    let mut rows = Vec::from_iter((0..=map.generation).rev().zip(map.localized_decisions()));
+    // A flag that every node has, such as `--keep-size`, gives the same sentence for each.
+    rows.dedup_by(|(_, a), (_, b)| a == b);
+    rows
 }
 
 /// Submits the form, unless it is invalid. A real cluster would reject it only after the confirmation.
@@ -228,4 +234,18 @@ fn an_invalid_form_is_rejected_before_its_confirmation() {
             "{name} {from}..{to}"
         );
     }
+}
+
+#[test]
+fn a_decision_that_every_node_repeats_is_listed_once() {
+    let map = RangeMap {
+        generation: 5,
+        decisions: ["keep", "keep", "keep", "split", "keep"]
+            .map(String::from)
+            .into(),
+        ..RangeMap::default()
+    };
+    let expected = [(5, "keep"), (4, "split"), (3, "keep")];
+    let expected = expected.map(|(number, text)| (number, text.to_string()));
+    assert_eq!(numbered_decisions(&map), expected);
 }

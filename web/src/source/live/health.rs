@@ -185,9 +185,6 @@ mod tests {
             let mut cached = CachedStats::default();
             cached.stats = Some(ClusterMetrics::default());
             assert_eq!(Health::of_state(&state, 0, &cached).0, expected);
-            let warning = r#"{"severity":"warning","kind":"slow_disk","message":"","remedy":""}"#;
-            let warning: HealthProblem = serde_json::from_str(warning).unwrap();
-            assert!(!expected.may_name(&warning) && Health::Warning.may_name(&warning));
         }
     }
 

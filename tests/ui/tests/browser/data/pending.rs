@@ -1,7 +1,7 @@
 //! Changes whose response is late or lost.
 
 use super::changes::press;
-use super::{fill, open_row, open_single_node, wait_for_keys, wait_for_texts};
+use super::{choose_file, fill, open_row, open_single_node, wait_for_keys, wait_for_texts};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, cli};
 
@@ -102,6 +102,46 @@ async fn each_change_owns_its_panel_and_reaches_its_key() -> Result<()> {
     release(&browser, "holdsTransactions = false; respond(send())").await?;
     browser.click("#tab-data").await?;
     wait_for_keys(&browser, &["city", "lake", "town"]).await
+}
+
+#[tokio::test]
+async fn each_bulk_change_owns_its_panel_and_ends_in_another_tab() -> Result<()> {
+    let (_node, url, browser) = open_city().await?;
+    // A preview checks its permissions with a transaction too.
+    browser.script("holdsTransactions = false").await?;
+    let apply_late = async |keys: &[&str]| {
+        browser.find("#bulk-apply:enabled").await?;
+        browser.script("holdsTransactions = true").await?;
+        browser.click("#bulk-apply").await?;
+        browser.wait_for("return held.length > 0").await?;
+        browser.press("Escape").await?;
+        let usable = ".keys:not([inert]), #bulk :is(button, input):enabled";
+        wait_for_texts(&browser, usable, &["Stop"]).await?;
+        browser.click("#tab-metrics").await?;
+        release(&browser, "holdsTransactions = false; respond(send())").await?;
+        browser.click("#tab-data").await?;
+        browser.find(".data:not(:has(#bulk)) #bulk-undo").await?;
+        browser.click("#data-path a").await?;
+        wait_for_keys(&browser, keys).await
+    };
+    let file = br#"{"prefix": "", "keys": {"a/lake": "Biel"}}"#;
+    choose_file(&browser, "bulk-import", file).await?;
+    apply_late(&["a/", "city", "town"]).await?;
+    for (button, destination, keys) in [
+        ("#bulk-copy", "b/", ["a/", "b/", "city", "town"]),
+        ("#bulk-rename", "c/", ["b/", "c/", "city", "town"]),
+    ] {
+        open_row(&browser, "a/").await?;
+        browser.click(button).await?;
+        fill(&browser, "bulk-to", destination).await?;
+        browser.click("#bulk-preview").await?;
+        apply_late(&keys).await?;
+    }
+    open_row(&browser, "b/").await?;
+    browser.click("#bulk-delete").await?;
+    apply_late(&["c/", "city", "town"]).await?;
+    ensure!(cli(&url, &["get", "c/lake"])? == "Biel");
+    Ok(())
 }
 
 #[tokio::test]
