@@ -2,10 +2,11 @@
 //! file all restore the same run at the same position.
 
 use super::helpers::{
-    hash, leader, open_playground, open_playground_with, position, script_text, speed_up,
-    wait_until_uncovered,
+    hash, leader, open_playground, open_playground_with, open_stage, position, reload, script_text,
+    speed_up, wait_until_uncovered,
 };
 use anyhow::{Result, ensure};
+use raftwerk_sim::{Annotation, MAX_ANNOTATION_CHARS, Recording, Setup, URL_FRAGMENT};
 use raftwerk_tests::{Browser, Viewport, artifact, until, until_true};
 
 /// A run's event number, state hash and branch.
@@ -215,6 +216,30 @@ async fn saved_run_can_be_reopened() -> Result<()> {
         document.dispatchEvent(new DragEvent('drop', {cancelable: true, dataTransfer: data}))";
     browser.script(other).await?;
     browser.wait_for_text(".toast", "This is not a run").await?;
+    wait_for_state(&browser, &original).await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn reload_keeps_a_run_that_is_too_long_for_the_url() -> Result<()> {
+    let mut run = Recording::new(Setup::playground(5, 7));
+    let last = 50;
+    let note = |event| Annotation {
+        event,
+        text: format!("{event}{}", "\u{8a9e}".repeat(MAX_ANNOTATION_CHARS - 2)),
+    };
+    run.branches[0].annotations = (1..=last).map(note).collect();
+    run.branches[0].end = last;
+    run.position.event = Some(last);
+    let link = format!("{URL_FRAGMENT}{}", run.to_token());
+    let (mut browser, _server) = open_stage(Viewport::DESKTOP, &link).await?;
+    browser.press("1").await?;
+    browser.press("x").await?;
+    browser.find("[data-condition=crashed]").await?;
+    let original = run_state(&browser).await?;
+    let url = settled_url(&browser).await?;
+    ensure!(!url.contains(URL_FRAGMENT), "the run fits the URL");
+    reload(&browser).await?;
     wait_for_state(&browser, &original).await?;
     browser.ensure_no_console_errors().await
 }
