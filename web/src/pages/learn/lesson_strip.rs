@@ -149,7 +149,7 @@ fn head(props: &StripProps) -> Html {
     html! {
         <div class="head">
             <h2 tabindex="-1">{ &lesson.title }</h2>
-            <span class="soft">{ if lesson.sections.is_empty() { progress } else { format!("{progress} \u{b7} {sections}") } }</span>
+            <span class="soft">{ progress }if !lesson.sections.is_empty() { <span>{ format!(" \u{b7} {sections}") }</span> }</span>
             <button id="lesson-leave" class="quiet" aria-label={t!("lesson.leave")} title={t!("lesson.leave")}
                 onclick={props.on_click(LessonCommand::Leave)}>{ "\u{00d7}" }</button>
         </div>
