@@ -24,7 +24,6 @@ pub mod message;
 pub mod names;
 pub mod narration;
 pub mod nodes;
-pub mod outcome;
 pub mod page;
 pub mod partition;
 pub mod periods;

@@ -100,16 +100,28 @@ impl Record {
 /// The events and faults of a real cluster. Like a recording, they have no keys or values.
 #[must_use]
 pub fn of_live(events: &[EventView], faults: Vec<TimelineMarker>) -> Vec<Record> {
-    let mut faults = faults.into_iter().peekable();
+    let mut faults = faults.into_iter().flat_map(live_fault).peekable();
     let mut records = Vec::new();
     for view in events {
-        while let Some(fault) = faults.next_if(|fault| fault.time <= view.event.at.0) {
-            records.push(Record::of_marker(fault));
+        while let Some(fault) = faults.next_if(|fault| fault.at_us <= view.event.at.0) {
+            records.push(fault);
         }
         records.push(Record::of_event(view));
     }
-    records.extend(faults.map(Record::of_marker));
+    records.extend(faults);
     records
+}
+
+/// One record for each node of a real cluster's fault, or one for the network.
+fn live_fault(marker: TimelineMarker) -> Vec<Record> {
+    if marker.nodes.is_empty() {
+        return vec![Record::of_marker(marker)];
+    }
+    let of_node = |node: &u64| Record {
+        node: Some(*node),
+        ..Record::of_marker(marker.clone())
+    };
+    marker.nodes.iter().map(of_node).collect()
 }
 
 /// A simulated run up to its position, from the step of its last `max_events` trace events on. It is
@@ -156,6 +168,7 @@ fn play_step(history: &mut History, replicas: &Replicas, records: &mut Vec<Recor
             kind: TimelineMarkerKind::Fault,
             text: action.to_string(),
             action: Some(action),
+            nodes: Vec::new(),
         };
         records.extend(
             replicas

@@ -363,6 +363,7 @@ mod tests {
             kind: raftwerk_sim::TimelineMarkerKind::Fault,
             text: clog.to_string(),
             action: Some(clog),
+            nodes: Vec::new(),
         };
         // The fault at position 2 lies between the elections of term 1 and term 2, at steps 1 and
         // 3.

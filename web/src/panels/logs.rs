@@ -19,7 +19,6 @@ use crate::model::display::shorten_label;
 use crate::model::entry::{self, CommittedLog};
 use crate::model::narration::node_list;
 use crate::model::nodes::leaders;
-use crate::model::outcome;
 use crate::panels::panel::PanelProps;
 use crate::widgets::size::{SizeWatch, use_size};
 use ghosts::Ghosts;
@@ -131,18 +130,15 @@ pub fn Logs(props: &PanelProps) -> Html {
         hides_labels.then_some("term-only"),
     );
     let style = format!(
-        "--pitch:{:.3}px;--row:{}px;--scale:{:.2};--columns:{};--rows:{}",
+        "--pitch:{:.3}px;--row:{}px;--scale:{:.2};--columns:{};--visible:{};--rows:{}",
         grid.pitch,
         grid.row_height,
         grid.scale,
         grid.columns(),
+        grid.visible,
         props.view.nodes.len()
     );
-    // Nothing is missing if the client's retry has succeeded.
-    let is_loss = |lost: &&LostEntry| {
-        lost.committed || !outcome::is_acknowledged(&props.view, &lost.entry, u64::MAX)
-    };
-    let lost = props.view.lost.as_ref().filter(is_loss);
+    let lost = props.view.lost.as_ref();
     let lost = lost.map(|lost| lost_note(lost, &props.events));
     let jump_to_latest = (!follows).then(|| {
         let user_offset = user_offset.clone();

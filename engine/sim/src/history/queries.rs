@@ -6,6 +6,7 @@ use crate::base::action::Action;
 use crate::base::setup::Setup;
 use crate::history::timeline::{Observation, Timeline, TimelineMarker, TimelineMarkerKind};
 use crate::world::World;
+use raftwerk_core::LogId;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 
 /// How far [`History::next_notable_event`] plays beyond the end, in events and in microseconds.
@@ -96,6 +97,7 @@ impl History {
             kind: TimelineMarkerKind::Request,
             text: action.to_string(),
             action: Some(action.clone()),
+            nodes: Vec::new(),
         };
         let mut requests = Vec::from_iter(requests.take(count).map(to_marker));
         requests.reverse();
@@ -298,6 +300,14 @@ impl<S: Simulation> History<S> {
     #[must_use]
     pub fn recent_writes(&self) -> Vec<EntryView> {
         self.branches[self.current].timeline.writes.entries()
+    }
+
+    /// The recent entries whose write has succeeded in another attempt, each with the position at
+    /// which its client learned that.
+    #[must_use]
+    pub fn retried_writes(&self) -> Vec<(LogId, u64)> {
+        let retried = self.branches[self.current].timeline.writes.retried();
+        retried.filter(|(_, at)| *at <= self.position()).collect()
     }
 
     /// The last `count` observations up to this position, oldest first.

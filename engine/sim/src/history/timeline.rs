@@ -79,6 +79,9 @@ pub struct TimelineMarker {
     /// For a fault: the action.
     #[serde(default, rename = "what")]
     pub action: Option<Action>,
+    /// For a fault of a real cluster, which has no action: its nodes. Empty for a network fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<u64>,
 }
 
 /// Kinds of marks.
@@ -399,6 +402,7 @@ impl Mark {
             kind,
             text,
             action,
+            nodes: Vec::new(),
         }
     }
 }

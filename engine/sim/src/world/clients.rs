@@ -116,6 +116,8 @@ pub(crate) struct Client {
     pub sealed_rejection_index: u64,
     /// The number of the last attempt that failed, and the reason as the client sees it. Not hashed.
     pub last_failure: Option<(u64, Obstacle)>,
+    /// The last write of a session whose result has arrived. Not hashed.
+    pub last_written: Option<SessionTag>,
     /// The client session, by which the store detects retried writes (thesis 6.3).
     session: Option<u64>,
     /// The sequence number of the newest write in the session.
@@ -142,6 +144,7 @@ impl Client {
             last_read_index: 0,
             sealed_rejection_index: 0,
             last_failure: None,
+            last_written: None,
             session: setup.initial_session(id),
             sequence: 0,
             attempt: 0,
@@ -445,6 +448,9 @@ impl Client {
             }
             result => {
                 self.source.on_write(&current.op, &result);
+                if !matches!(result, CommandResult::Rejected(_)) {
+                    self.last_written = self.session_tag();
+                }
                 self.finish(env, OperationOutcome::Written(result));
             }
         }

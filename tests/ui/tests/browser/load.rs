@@ -1,6 +1,7 @@
 //! Live mode under load. If the UI falls behind, it misses no fault and shows the age of its data.
 
 use super::history::{cluster, inject_fault, leader};
+use crate::playground::helpers::{choose_language, resize, share};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Signal, Viewport, artifact, cli, until_true};
 use serde_json::json;
@@ -183,6 +184,30 @@ async fn seeking_to_an_earlier_crash_shows_the_feed_and_logs_of_that_time() -> R
     browser.press("End").await?;
     cli(&url, &["bench", "--clients", "16", "--requests", "200"])?;
     let row = format!(".log-row[data-row='{first}']");
-    browser.wait_for_text(&row, "in its last report").await?;
-    browser.screenshot(&artifact("live-logs-behind.png")).await
+    browser.wait_for_text(&row, "Last at index").await?;
+    browser
+        .screenshot(&artifact("live-logs-behind.png"))
+        .await?;
+
+    // The exported crash belongs to its node.
+    let capture = "const make = URL.createObjectURL; \
+        URL.createObjectURL = blob => { blob.text().then(text => { window.saved = text }); return make(blob) }";
+    browser.script(capture).await?;
+    share(&browser, "#export-json").await?;
+    let faults = "return window.saved && JSON.parse(saved) \
+        .filter(one => one.kind === 'fault' && one.what.endsWith(' down.')).map(one => one.node)";
+    let faults = browser.wait_for(faults).await?;
+    ensure!(faults == serde_json::json!([first]), "{faults}");
+
+    // The row's sentence fits a phone.
+    browser.press("Escape").await?;
+    for language in ["en", "de"] {
+        choose_language(&browser, language).await?;
+        resize(&browser, 390, 664).await?;
+        let is_whole = "const note = document.querySelector('.log-row.crashed .earlier'); \
+            return note?.offsetWidth > 0 && note.scrollWidth <= note.clientWidth && note.getBoundingClientRect().right \
+                <= document.querySelector('.log-scroll').getBoundingClientRect().right";
+        browser.wait_for(is_whole).await?;
+    }
+    Ok(())
 }

@@ -3,8 +3,8 @@
 use super::recent::Disruption;
 use super::situation::{Situation, about, ids};
 use super::{Claim, Description};
+use crate::model::entry;
 use crate::model::foresight::Foresight;
-use crate::model::{entry, outcome};
 use raftwerk_wire::view::{CommandKind, EntryView, NodeView};
 use std::collections::BTreeMap;
 
@@ -96,9 +96,7 @@ impl<'a> Situation<'a> {
             self.writes(leader)
                 .any(|write| write.index >= first && entry::label(write) == entry::label(lost))
         };
-        let lost = by_index.into_values().filter(|write| {
-            !is_repeated(write) && !outcome::is_acknowledged(self.view, write, u64::MAX)
-        });
+        let lost = by_index.into_values().filter(|write| !is_repeated(write));
         lost.cloned().collect()
     }
 
@@ -177,7 +175,7 @@ impl<'a> Situation<'a> {
         };
         let mut lost = lost.map_or(Vec::new(), |lost| self.lost_writes(leader, &lost.entry));
         // A client with a session may be about to repeat its write.
-        lost.retain(|write| outcome::is_abandoned(self.view, write));
+        lost.retain(|write| self.is_abandoned(write));
         if lost.is_empty() {
             details.push(durable);
             return Some((title, details));
@@ -189,6 +187,18 @@ impl<'a> Situation<'a> {
             return Some((title, details));
         }
         Some((Claim::Survived { entry, lost }, details))
+    }
+
+    /// Whether the client has given up on the write behind an entry, or was told that it failed. An
+    /// entry is only one attempt, so its own fate does not decide that.
+    fn is_abandoned(self, entry: &EntryView) -> bool {
+        let clients = self.view.clients.iter();
+        let mut writes = clients
+            .flat_map(|client| client.done.iter().chain(&client.current))
+            .filter(|op| op.mode.is_none() && op.label == entry::label(entry))
+            .peekable();
+        writes.peek().is_some()
+            && writes.all(|op| op.outcome.as_ref().is_some_and(|outcome| outcome != "ok"))
     }
 
     /// A leader's last pending write. Once its index is committed, it is either committed or doomed.

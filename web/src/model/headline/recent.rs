@@ -25,6 +25,7 @@ pub(super) struct Recent {
     /// The events since the last election in which nodes deleted conflicting entries.
     pub truncations: Vec<EventView>,
     /// The uncommitted entries that nodes have removed from their logs, also before the last action.
+    /// Those whose write has succeeded in another attempt are left out.
     pub removed: Vec<EntryView>,
     pub disruption: Option<Disruption>,
     /// The leader whose silence made the winner of the last election time out.
@@ -62,6 +63,7 @@ impl Recent {
                         .collect(),
                     _ => Vec::new(),
                 })
+                .filter(|entry| !sources.is_retried(entry, u64::MAX))
                 .collect(),
             redirect: observations(sources)
                 .rev()

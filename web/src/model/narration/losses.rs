@@ -3,7 +3,6 @@
 use super::{Claim, NamedEntry, Narrator, join};
 use crate::base::text::t;
 use crate::model::entry::is_write;
-use crate::model::outcome;
 use raftwerk_sim::{LossCause, Observation, Observed};
 use raftwerk_wire::view::EntryView;
 
@@ -138,27 +137,13 @@ impl Narrator<'_> {
     fn removed(&self, seen: &Observation, committed: usize) -> Removed {
         let mut removed = Removed::new(seen.kind.lost_entries(), committed);
         let uncommitted = removed.named.iter().skip(removed.committed.unwrap_or(0));
+        // A later success belongs to a later row.
         let is_retried = |named: &&NamedEntry| {
             let entry = named.contents.as_ref();
-            entry.is_some_and(|entry| self.has_successful_retry(entry, seen.time))
+            entry.is_some_and(|entry| self.sources.is_retried(entry, seen.position))
         };
         removed.retried = uncommitted.filter(is_retried).cloned().collect();
         removed
-    }
-
-    /// Whether the client had retried an entry's write, and had its acknowledgment by `time`. A later
-    /// success belongs to a later row.
-    fn has_successful_retry(&self, entry: &EntryView, time: u64) -> bool {
-        let view = self.sources.view;
-        let is_retry = |seen: &Observation| {
-            let Observed::AttemptFailed { client, .. } = seen.kind else {
-                return false;
-            };
-            outcome::operations(view, entry, time).any(|(id, op)| {
-                id == client && op.started <= seen.time && Some(seen.time) < op.ended
-            })
-        };
-        outcome::is_acknowledged(view, entry, time) && self.observations.iter().any(is_retry)
     }
 }
 

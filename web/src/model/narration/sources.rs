@@ -1,5 +1,6 @@
 //! What the narration and the headline read: the cluster, its events and the user's actions.
 
+use raftwerk_core::LogId;
 use raftwerk_core::trace::{IgnoreReason, Kind};
 use raftwerk_sim::{Action, History, Observation, Setup, SplitVote, TimelineMarker};
 use raftwerk_wire::view::{ClientView, ClusterView, EntryView, EventView};
@@ -77,6 +78,14 @@ impl Sources<'_> {
         ids.filter(move |id| !joins_later(*id))
     }
 
+    /// Whether the client had learned by `position` that a retry of this entry's write succeeded.
+    #[must_use]
+    pub fn is_retried(&self, entry: &EntryView, position: u64) -> bool {
+        let mut retried = self.simulation.iter().flat_map(|run| &run.retried);
+        retried
+            .any(|(id, at)| (id.index.0, id.term.0) == (entry.index, entry.term) && *at <= position)
+    }
+
     /// Whether only the first client has been used.
     #[must_use]
     pub fn has_one_client(&self) -> bool {
@@ -91,6 +100,8 @@ pub struct Simulation<'a> {
     pub setup: &'a Setup,
     /// Recent writes, including those that no log contains any more.
     pub writes: Vec<EntryView>,
+    /// The entries whose write has succeeded in another attempt, and since which position.
+    pub retried: Vec<(LogId, u64)>,
     pub observations: Vec<Observation>,
     /// The split vote that is going on now.
     pub split_vote: Option<SplitVote>,
@@ -107,6 +118,7 @@ impl Simulation<'_> {
             setup: group.setup(),
             split_vote: group.split_vote(),
             writes: history.recent_writes(),
+            retried: history.retried_writes(),
             observations: history.recent_observations(MAX_OBSERVATIONS),
             shows_deviations: true,
         })

@@ -375,8 +375,18 @@ fn a_repeated_write_is_not_called_gone() {
     run.act(SimAction::Heal);
     run.play_until("deletes the entry x=2");
     let expected = "That entry was not committed. The client's retry of x=2 was committed instead.";
-    assert!(run.has(expected), "{:#?}", run.lines());
-    assert!(!Headline::of_run(&run.0).title.text().contains("gone"));
+    // A client remembers only its last 20 operations.
+    for _ in 0..22 {
+        assert!(run.has(expected), "{:#?}", run.lines());
+        assert!(!Headline::of_run(&run.0).title.text().contains("gone"));
+        run.wait(50);
+        assert_eq!(run.0.view(run.0.now()).lost, None, "the logs strike it out");
+        let read = format!("ask 1 at {}: get x", run.leader());
+        run.act(SimAction::parse(&read).unwrap());
+        while !run.0.world().main().is_idle(1) {
+            run.0.forward();
+        }
+    }
 }
 
 #[test]

@@ -59,6 +59,8 @@ pub struct Mark {
     pub text: String,
     /// Its row in the feed, if that says more.
     pub sentence: Option<String>,
+    /// The nodes whose fault or recovery it is. Empty for the network and for the whole cluster.
+    pub nodes: Vec<u64>,
 }
 
 impl Mark {
@@ -68,6 +70,7 @@ impl Mark {
             kind,
             text,
             sentence: None,
+            nodes: Vec::new(),
         }
     }
 }
@@ -89,7 +92,11 @@ pub fn overview(history: &LiveHistory, replicas: &Replicas, now: u64) -> Overvie
         };
         if episode.change != episodes::Change::Elected && !is_shutdown(&episode, &changes, history)
         {
-            marks.push(Mark::new(episode.at, kind, episode.caption()));
+            let mut mark = Mark::new(episode.at, kind, episode.caption());
+            if episode.change != episodes::Change::Cut {
+                mark.nodes = episode.nodes;
+            }
+            marks.push(mark);
         }
     }
     marks.extend(changes.iter().filter_map(|change| {
@@ -162,6 +169,7 @@ pub fn last_faults(
         kind: TimelineMarkerKind::Fault,
         text: mark.sentence.unwrap_or(mark.text),
         action: None,
+        nodes: mark.nodes,
     };
     faults.into_iter().skip(older).map(to_marker).collect()
 }

@@ -32,6 +32,7 @@ impl LiveTimeline {
             kind,
             text,
             action: None,
+            nodes: Vec::new(),
         };
         let mut marks = Vec::new();
         for overview_mark in &overview.marks {

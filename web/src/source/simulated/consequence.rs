@@ -34,6 +34,7 @@ impl Decision {
             kind: TimelineMarkerKind::Fault,
             text: t!("be.your_decision").to_string(),
             action: None,
+            nodes: Vec::new(),
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::world::World;
 use raftwerk_core::trace::Kind;
-use raftwerk_core::{Entry, EntryBody};
-use raftwerk_kv::{Command, Request};
+use raftwerk_core::{Entry, EntryBody, LogId};
+use raftwerk_kv::{Command, Request, SessionTag};
 use raftwerk_wire::view::{ClusterView, EntryView, LostEntry, NodeCondition};
 use std::collections::VecDeque;
 
@@ -18,6 +18,10 @@ struct Write {
     append_position: u64,
     /// `None` while the entry is uncommitted.
     commit_position: Option<u64>,
+    /// All attempts at a write share this tag.
+    tag: Option<SessionTag>,
+    /// When the client learned that another attempt was committed in this one's place.
+    retry_position: Option<u64>,
 }
 
 /// The last [`MAX_WRITES`] commands that leaders appended on one branch.
@@ -45,6 +49,8 @@ impl Writes {
                         entry: entry.clone(),
                         append_position: world.main().events(),
                         commit_position: None,
+                        tag: request(entry).and_then(|request| request.session),
+                        retry_position: None,
                     }))
                 }
                 // The node's commit index has advanced to `to`. That commits a write only if the
@@ -65,8 +71,37 @@ impl Writes {
                 _ => {}
             }
         }
+        self.record_retries(world);
         self.recent
             .drain(..self.recent.len().saturating_sub(MAX_WRITES));
+    }
+
+    /// A client keeps only its last results, so the entry has to remember that it was retried.
+    fn record_retries(&mut self, world: &World) {
+        let group = world.main();
+        for tag in group
+            .clients
+            .iter()
+            .filter_map(|client| client.last_written)
+        {
+            let is_attempt = |write: &Write| write.tag == Some(tag);
+            let is_success = |write: &Write| is_attempt(write) && write.commit_position.is_some();
+            if !self.recent.iter().any(is_success) {
+                continue;
+            }
+            for write in &mut self.recent {
+                if is_attempt(write) && write.commit_position.is_none() {
+                    write.retry_position.get_or_insert(group.events());
+                }
+            }
+        }
+    }
+
+    /// The entries whose write succeeded in another attempt, each with the position at which the
+    /// client learned that.
+    pub fn retried(&self) -> impl Iterator<Item = (LogId, u64)> {
+        let writes = self.recent.iter();
+        writes.filter_map(|write| Some((write.entry.id, write.retry_position?)))
     }
 
     /// The recorded entries, oldest first.
@@ -84,6 +119,7 @@ impl Writes {
             .retain(|write| write.append_position <= position);
         for write in &mut self.recent {
             write.commit_position.take_if(|at| *at > position);
+            write.retry_position.take_if(|at| *at > position);
         }
     }
 
@@ -91,15 +127,18 @@ impl Writes {
     /// must show the run at `position`. If several writes are lost, returns the newest committed
     /// write, or else the newest uncommitted write.
     pub fn lost(&self, view: &ClusterView, position: u64) -> Option<LostEntry> {
+        let has_passed = |at: Option<u64>| at.is_some_and(|at| at <= position);
         let writes = self
             .recent
             .iter()
             .filter(|write| write.append_position <= position);
         writes
+            // Nothing is missing if the client's retry has succeeded.
+            .filter(|write| has_passed(write.commit_position) || !has_passed(write.retry_position))
             .filter(|write| is_overwritten(&write.entry, view) && changes_data(&write.entry))
             .map(|write| LostEntry {
                 entry: EntryView::from(&write.entry),
-                committed: write.commit_position.is_some_and(|at| at <= position),
+                committed: has_passed(write.commit_position),
             })
             // An uncommitted write is only shown while it is recent.
             .filter(|lost| lost.committed || view.committed < lost.entry.index + MAX_ENTRIES_BEHIND)
@@ -108,11 +147,15 @@ impl Writes {
     }
 }
 
-fn changes_data(entry: &Entry) -> bool {
+fn request(entry: &Entry) -> Option<Request> {
     let EntryBody::Command(bytes) = &entry.body else {
-        return false;
+        return None;
     };
-    Request::decode(bytes).is_ok_and(|request| {
+    Request::decode(bytes).ok()
+}
+
+fn changes_data(entry: &Entry) -> bool {
+    request(entry).is_some_and(|request| {
         !matches!(
             request.command,
             Command::OpenSession | Command::CloseSession { .. }

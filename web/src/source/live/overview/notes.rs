@@ -79,11 +79,11 @@ pub fn marks(history: &LiveHistory, replicas: &Replicas, journal: &Journal, now:
         for loss in leader_losses(history) {
             let [leader, node] = [loss.leader, loss.follower].map(|id| NodeId(replicas.node(id)));
             if !journal.at(loss.at + REPORT_DELAY).1.has_fault() {
-                marks.push(Mark::new(
-                    loss.at,
-                    MarkKind::Fault,
-                    t!("live.leader_unreachable", leader, node),
-                ));
+                let text = t!("live.leader_unreachable", leader, node);
+                marks.push(Mark {
+                    nodes: vec![leader.0],
+                    ..Mark::new(loss.at, MarkKind::Fault, text)
+                });
             }
         }
     }
@@ -108,6 +108,7 @@ fn problem_marks(period: &ProblemPeriod) -> Vec<Mark> {
     let name = period.problem.kind.replace('_', " ");
     let mark = |at, kind, caption, sentence| Mark {
         sentence: Some(sentence),
+        nodes: Vec::from_iter(period.problem.node.map(|node| node.0)),
         ..Mark::new(at, kind, caption)
     };
     let began = period

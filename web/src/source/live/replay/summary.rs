@@ -112,9 +112,16 @@ impl Replay {
             kind: TimelineMarkerKind::Fault,
             text,
             action: None,
+            nodes: Vec::new(),
         };
         let faults = self.faults();
-        let faults = faults.map(|(at, step)| marker(at, self.elapsed(step), fault_text(step)));
+        let faults = faults.map(|(at, step)| TimelineMarker {
+            nodes: match step.kind {
+                StepKind::Cuts(_) => Vec::new(),
+                _ => vec![step.node],
+            },
+            ..marker(at, self.elapsed(step), fault_text(step))
+        });
         let mut marks = Vec::from_iter(faults);
         if let Some(RefusedReconnect { time, node, leader }) = self.scope.refused_reconnect {
             marks.push(marker(
