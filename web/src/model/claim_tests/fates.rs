@@ -156,3 +156,26 @@ pub(super) fn check(run: &Run, name: &str, report: &mut Report) {
         }
     }
 }
+
+/// Few random runs get as far as overwriting an entry whose retry has succeeded.
+#[test]
+fn a_write_that_succeeds_at_the_next_leader_is_not_blamed() {
+    let mut setup = raftwerk_sim::Setup::playground(5, 1);
+    setup.switches = crate::model::setup::preset(setup.switches, true);
+    let mut run = Run::new(History::new(setup));
+    run.wait(1_000);
+    let old = run.leader();
+    run.perform(&format!("ask 1 at {old}: put x=1"));
+    run.wait(200);
+    run.perform(&format!("isolate {old}"));
+    run.perform(&format!("ask 1 at {old}: put x=2"));
+    run.wait(3_000);
+    run.perform("heal");
+    run.wait(500);
+    run.read_feed();
+    let has_retry = run.rows.iter().any(|row| row.contains("retry of x=2"));
+    assert!(has_retry, "{:#?}", run.rows);
+    let mut report = Report::default();
+    check(&run, "a retried write", &mut report);
+    report.assert_all_true();
+}

@@ -70,20 +70,20 @@ pub(super) fn assert_nothing_is_refuted(run: &Run, feed: &[Statement]) {
 }
 
 impl Run {
-    fn perform(&mut self, command: &str) {
+    pub(super) fn perform(&mut self, command: &str) {
         let action = Action::parse(command).unwrap();
         self.history.act(action, self.history.now()).unwrap();
         self.record_events();
     }
 
-    fn wait(&mut self, millis: u64) {
+    pub(super) fn wait(&mut self, millis: u64) {
         let until = self.history.now() + millis * 1_000;
         while self.history.run_until(until, 1) > 0 {
             self.record_events();
         }
     }
 
-    fn leader(&self) -> u64 {
+    pub(super) fn leader(&self) -> u64 {
         self.history.world().main().newest_leader().unwrap()
     }
 
