@@ -7,7 +7,8 @@
 //! | `other_nodes` | Continues on another node when the serving node dies |
 //! | `sign_in` | Replaces the console after a login has ended |
 //! | `charts` | Charts of the last few minutes |
-//! | `tables` | Nodes, alarms, ranges, leases, watchers and users |
+//! | `tables` | Nodes, ranges, alarms and leases |
+//! | `top` | The busiest clients and the largest folders |
 //! | `failover_test` | Writes keys, kills the leader and verifies the writes |
 //!
 //! All responses have a bounded size, and the tab redraws at most twice a second.
@@ -19,15 +20,17 @@ pub mod identity;
 pub mod other_nodes;
 pub mod sign_in;
 mod tables;
+mod top;
 
 use crate::base::browser::real_now;
-use crate::base::text::t;
+use crate::base::text::{language, t};
 use crate::model::action::Action;
 use crate::model::live::State;
 use crate::source::live::stats::CachedStats;
 use crate::source::live::timeline_data::LiveTimeline;
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
+use top::TopTables;
 use yew::prelude::*;
 
 /// The minimum time between redraws that are not caused by user input.
@@ -107,7 +110,12 @@ impl Component for Console {
             }
             if let Some(note) = note(props) { <p id="figures-note" class="soft">{ note }</p> }
             { tables::nodes(props) }
-            if let Some(metrics) = metrics { { tables::lists(props, metrics) } }
+            if let Some(metrics) = metrics {
+                <div class="lists">
+                    <TopTables lang={language()} dispatch={props.dispatch.clone()} />
+                    { tables::lists(props, metrics) }
+                </div>
+            }
         </> }
     }
 }

@@ -1,6 +1,7 @@
 //! The console of a live cluster: health, charts, tables, and the failover test, which kills the
 //! leader under load. Element IDs call the failover test `drill` and a chart `curve`.
 
+use crate::data::{fill, send, wait_for_texts};
 use crate::history::{cluster as play, leader};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{
@@ -166,7 +167,7 @@ async fn failover_test_lists_missing_and_changed_writes() -> Result<()> {
 }
 
 #[tokio::test]
-async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
+async fn leases_clients_and_folders_are_only_for_root() -> Result<()> {
     let (_play, url) = play()?;
     until_true(
         "a write",
@@ -181,9 +182,14 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser
         .script("new EventSource('v1/watch?prefix=jobs/')")
         .await?;
-    browser.wait_for_text("#watchers", "jobs/*").await?;
+    wait_for_texts(
+        &browser,
+        "#client-loads tbody tr > :is(:first-child, :last-child)",
+        &["127.0.0.1", "1"],
+    )
+    .await?;
     browser.wait_for_text("#leases", "alive/<b>web1").await?;
-    browser.wait_for_text("#users", "not enabled").await?;
+    browser.wait_for_text("#folders", "alive/").await?;
     browser.find("a#to-poll[href='poll']").await?;
     browser.ensure_no_console_errors().await?;
 
@@ -196,7 +202,62 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.find("#sign-out").await?;
     browser.click("#tab-metrics").await?;
     browser.wait_for_text("#leases", "alive/<b>web1").await?;
-    browser.wait_for_text("#users", "root").await
+    browser
+        .script("new EventSource('v1/watch?prefix=jobs/')")
+        .await?;
+    browser.wait_for_text("#busiest tbody", "root").await
+}
+
+#[tokio::test]
+async fn largest_folders_span_ranges_and_show_their_limits() -> Result<()> {
+    let (nodes, _) = cluster()?;
+    let url = nodes.url(1);
+    let add = ["range", "add", "late", "shop/m..t"];
+    until_true("a range", async || Ok(cli(&url, &add).is_ok())).await?;
+    for (key, bytes) in [
+        ("blog/a", 4),
+        ("shop/<b>/a", 90),
+        ("shop/z", 294),
+        ("top", 47),
+    ] {
+        cli(&url, &["put", key, &"v".repeat(bytes)])?;
+    }
+    let mut browser = open(&url, Viewport::PHONE).await?;
+    let limit = r#"{"do": "limit_bytes", "prefix": "blog/", "bytes": 20}"#;
+    send(&browser, "POST", "v1/access", &format!("'{limit}'")).await?;
+    let cells = "#folder-sizes tbody :is(th, td:last-child)";
+    let all = ["shop/", "400 B", "top", "50 B", "blog/", "10 Blimit 20 B"];
+    wait_for_texts(&browser, cells, &all).await?;
+    browser.click("#folder-sizes .folder button").await?;
+    wait_for_texts(&browser, cells, &["z", "300 B", "<b>/", "100 B"]).await?;
+    let fits = "return [...document.querySelectorAll(':is(#busiest, #folders) > div')] \
+        .every(list => list.scrollWidth <= list.clientWidth)";
+    browser.wait_for(fits).await?;
+    browser.click("#folder-sizes .path button").await?;
+    wait_for_texts(&browser, cells, &all).await?;
+    browser.ensure_no_console_errors().await?;
+
+    // A single key opens in Data, which has the same sizes.
+    browser.resize(Viewport::DESKTOP).await?;
+    browser
+        .click("#folder-sizes tbody tr:not(.folder) button")
+        .await?;
+    browser.wait_for_text("#data-title", "top").await?;
+    wait_for_texts(&browser, ".keys .size", &["10 B", "400 B", "460 B"]).await?;
+
+    // Both a single write and a bulk change name the limit that rejects them.
+    let rejection = "is limited to 20 bytes";
+    browser.click("#data-arm").await?;
+    browser.click("#data-copy-to").await?;
+    fill(&browser, "bulk-to", "blog/top").await?;
+    browser.click("#bulk-preview").await?;
+    browser.click("#bulk-apply:enabled").await?;
+    browser.wait_for_text("#bulk-error", rejection).await?;
+    browser.click(".data .new").await?;
+    fill(&browser, "data-name", "blog/b").await?;
+    fill(&browser, "data-value", "longer than the limit").await?;
+    browser.click("#data-save:enabled").await?;
+    browser.wait_for_text(".item", rejection).await
 }
 
 /// A suspended peer makes each metrics request wait for a second, so that the requests overlap.

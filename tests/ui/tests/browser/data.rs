@@ -40,7 +40,7 @@ pub async fn fill(browser: &Browser, id: &str, text: &str) -> Result<()> {
 }
 
 /// Sends an HTTP request from the browser, bypassing the app. `body` is a JavaScript expression.
-async fn send(browser: &Browser, method: &str, path: &str, body: &str) -> Result<()> {
+pub async fn send(browser: &Browser, method: &str, path: &str, body: &str) -> Result<()> {
     let script = format!(
         "return fetch('{path}', {{method: '{method}', body: {body}}}).then(one => one.ok || one.text())"
     );
@@ -87,7 +87,7 @@ async fn enable_auth_for_ada(browser: &Browser, permissions: &[(&str, &str)]) ->
 }
 
 /// Waits until the elements that match `css` have exactly these texts.
-async fn wait_for_texts(browser: &Browser, css: &str, expected: &[&str]) -> Result<()> {
+pub async fn wait_for_texts(browser: &Browser, css: &str, expected: &[&str]) -> Result<()> {
     let script = format!(
         "return [...document.querySelectorAll({})].map(one => one.textContent)",
         json!(css)
@@ -322,8 +322,16 @@ async fn user_sees_only_readable_keys() -> Result<()> {
     enable_auth_for_ada(&browser, &[("read", "team/ada/")]).await?;
     wait_for_texts(
         &browser,
-        "#data-keys .name, #data-count",
+        "#data-keys .name, #data-count, .keys .size",
         &["team/", "1 key that you may read"],
+    )
+    .await?;
+    // Only a folder that the user may read in full has a size.
+    open_row(&browser, "team/").await?;
+    wait_for_texts(
+        &browser,
+        "#data-keys .name, .keys .size",
+        &["team/ada/", "11 B"],
     )
     .await?;
     browser

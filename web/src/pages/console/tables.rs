@@ -1,4 +1,4 @@
-//! The table of nodes, and the lists of alarms, ranges, leases, watchers and users.
+//! The table of nodes, and the lists of ranges, alarms and leases.
 
 use super::{ConsoleProps, console_url};
 use crate::base::text::t;
@@ -16,16 +16,16 @@ use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
 /// A table whose first column names its rows.
-fn table(id: &'static str, headers: &[&'static str], rows: Vec<Html>) -> Html {
+pub fn table(id: &'static str, headers: &[impl Into<Html> + Clone], rows: Vec<Html>) -> Html {
     html! {
         <table {id}>
-            <thead><tr>{ for headers.iter().map(|head| html! { <th scope="col">{ *head }</th> }) }</tr></thead>
+            <thead><tr>{ for headers.iter().map(|head| html! { <th scope="col">{ Into::<Html>::into(head.clone()) }</th> }) }</tr></thead>
             <tbody>{ rows }</tbody>
         </table>
     }
 }
 
-fn row(class: &'static str, name: Html, cells: &[impl Into<Html> + Clone]) -> Html {
+pub fn row(class: &'static str, name: Html, cells: &[impl Into<Html> + Clone]) -> Html {
     html! {
         <tr {class}>
             <th scope="row">{ name }</th>
@@ -34,8 +34,8 @@ fn row(class: &'static str, name: Html, cells: &[impl Into<Html> + Clone]) -> Ht
     }
 }
 
-fn button(name: String, action: Action, props: &ConsoleProps) -> Html {
-    let onclick = props.dispatch.reform(move |_| action.clone());
+pub fn button(name: String, action: Action, dispatch: &Callback<Action>) -> Html {
+    let onclick = dispatch.reform(move |_| action.clone());
     html! { <button class="link" {onclick}>{ name }</button> }
 }
 
@@ -146,7 +146,7 @@ fn lag(leader: &NodeView, card: &NodeCard) -> Option<u64> {
 }
 
 /// A list under its heading.
-fn list(id: &'static str, title: &'static str, count: String, body: Html) -> Html {
+pub fn list(id: &'static str, title: &'static str, count: String, body: Html) -> Html {
     html! {
         <section {id} class="card" aria-label={title}>
             <h2>{ title }<span>{ count }</span></h2>
@@ -172,13 +172,8 @@ fn item_list(
     </> }
 }
 
-/// Renders the lists below the node table: ranges, alarms, leases, watchers and users.
+/// Renders the lists of ranges, alarms and leases.
 pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
-    let watches = metrics
-        .nodes
-        .iter()
-        .map(|node| node.watches)
-        .fold(0, u64::saturating_add);
     let leases = metrics
         .leases
         .iter()
@@ -191,50 +186,11 @@ pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
         t!("console.no_leases"),
         more.then_some(t!("console.more_leases")),
     );
-    let code_item = |(name, detail): (&String, String)| (html! { <code>{ name }</code> }, detail);
-    // `watched` lists the watched keys with their numbers of watchers. It may be truncated, so
-    // these numbers can add up to less than the nodes' total.
-    let watched = metrics.watched.iter();
-    let listed_watches = watched
-        .clone()
-        .map(|(_, count)| *count)
-        .fold(0, u64::saturating_add);
-    let watched =
-        watched.map(|(keys, count)| code_item((keys, t!("console.watcher_count", count))));
-    let empty_text = if watches == 0 {
-        t!("console.no_watchers")
-    } else {
-        t!("console.watched_unknown")
-    };
-    let watched = item_list(
-        watched.collect(),
-        empty_text,
-        (listed_watches < watches).then_some(t!("console.truncated")),
-    );
-    let users = metrics
-        .users
-        .iter()
-        .map(|(name, roles)| code_item((name, roles.clone())));
-    let more = metrics.user_count > metrics.users.len() as u64;
-    let users = item_list(
-        users.collect(),
-        t!("console.auth_disabled"),
-        more.then_some(t!("console.more_users")),
-    );
-    let user_summary = match (metrics.users_enabled, metrics.user_count) {
-        (true, count) => grouped(count),
-        (false, 0) => t!("settings.off").to_string(),
-        (false, count) => t!("console.users_not_enabled", count = grouped(count)),
-    };
-    html! {
-        <div class="lists">
-            { ranges(props, &metrics.ranges) }
-            { alarms(metrics) }
-            { list("leases", "Leases", at_least(metrics.lease_count), leases) }
-            { list("watchers", t!("console.watchers"), grouped(watches), watched) }
-            { list("users", t!("console.users"), user_summary, users) }
-        </div>
-    }
+    html! { <>
+        { ranges(props, &metrics.ranges) }
+        { alarms(metrics) }
+        { list("leases", "Leases", at_least(metrics.lease_count), leases) }
+    </> }
 }
 
 /// Formats a count, with a `+` if the server stopped counting at its limit.
@@ -245,7 +201,11 @@ fn at_least(count: u64) -> String {
 fn lease(lease: &LeaseMetrics, props: &ConsoleProps) -> (Html, String) {
     let key = |key: &String| {
         let location = DataLocation::read(None, Some(key.clone()))?;
-        Some(button(key.clone(), Action::Browse(location), props))
+        Some(button(
+            key.clone(),
+            Action::Browse(location),
+            &props.dispatch,
+        ))
     };
     let more = lease.count.saturating_sub(lease.keys.len() as u64);
     let name = html! { <>
@@ -269,7 +229,7 @@ fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
         let name = button(
             range.name.clone(),
             Action::ShowGroup(range.name.clone()),
-            props,
+            &props.dispatch,
         );
         row("", name, &cells)
     };

@@ -5,7 +5,7 @@ use super::bytes::{self, hex, is_binary};
 use super::query::{Entry, Page};
 use super::{DataProps, button};
 use crate::base::text::t;
-use crate::base::units::grouped;
+use crate::base::units::{format_size, grouped};
 use crate::model::page::DataLocation;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -167,6 +167,11 @@ pub fn shortened(text: &str) -> String {
     start.chain(['\u{2026}']).chain(end).collect()
 }
 
+/// A folder's size. The server omits it for a user who may not read the whole folder.
+fn folder_size(bytes: u64) -> Html {
+    html! { if bytes > 0 { <span class="size" title={t!("data.folder_size")}>{ format_size(bytes) }</span> } }
+}
+
 /// A warning that the page came from a stale read, if it did.
 pub fn staleness(page: &Page) -> Html {
     let Some(node) = &page.stale else {
@@ -273,6 +278,7 @@ impl ListResult {
                 if entry.lease.is_some() { <span class="badge">{ "lease" }</span> }
                 { detail }
             </span>
+            if entry.keys > 0 { { folder_size(entry.bytes) } }
         </> };
         let before = self.previous.as_ref();
         let has_changed = before.is_some_and(|page| !page.entries.contains(entry));
@@ -316,6 +322,7 @@ impl ListResult {
                     { self.summary() }
                     if page.restricted { { " " }{ t!("data.permitted") } }
                 </p>
+                { folder_size(page.bytes) }
                 if page.more || !query.page_starts.is_empty() {
                     { button("data-before", t!("data.previous"), page_handler(PageDirection::Previous, !query.page_starts.is_empty())) }
                     { button("data-next", t!("data.next"), page_handler(PageDirection::Next, page.more)) }

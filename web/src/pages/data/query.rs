@@ -47,7 +47,7 @@ pub struct Entry {
     /// The value, possibly truncated.
     #[serde(skip)]
     pub data: Vec<u8>,
-    /// The length of the whole value.
+    /// The length of the whole value. For a folder, the size of its keys and values, or 0 if it is unknown.
     pub bytes: u64,
     /// The number of keys in a folder, or 0 if this is not a folder.
     pub keys: u64,
@@ -100,6 +100,8 @@ pub struct Page {
     pub entries: Vec<Rc<Entry>>,
     /// The total number of keys, including those on other pages.
     pub keys: u64,
+    /// The size of those keys and their values, or 0 if it is unknown.
+    pub bytes: u64,
     /// Whether more entries follow this page.
     pub more: bool,
     /// The cursor at which the next page starts.
