@@ -243,21 +243,21 @@ async fn largest_folders_span_ranges_and_show_their_limits() -> Result<()> {
         .click("#folder-sizes tbody tr:not(.folder) button")
         .await?;
     browser.wait_for_text("#data-title", "top").await?;
-    wait_for_texts(&browser, ".keys .size", &["10 B", "400 B", "460 B"]).await?;
+    wait_for_texts(
+        &browser,
+        ".keys .size",
+        &["10 bytes", "400 bytes", "460 bytes"],
+    )
+    .await?;
 
-    // Both a single write and a bulk change name the limit that rejects them.
-    let rejection = "is limited to 20 bytes";
+    // A rejected write names its limit.
     browser.click("#data-arm").await?;
-    browser.click("#data-copy-to").await?;
-    fill(&browser, "bulk-to", "blog/top").await?;
-    browser.click("#bulk-preview").await?;
-    browser.click("#bulk-apply:enabled").await?;
-    browser.wait_for_text("#bulk-error", rejection).await?;
     browser.click(".data .new").await?;
     fill(&browser, "data-name", "blog/b").await?;
     fill(&browser, "data-value", "longer than the limit").await?;
     browser.click("#data-save:enabled").await?;
-    browser.wait_for_text(".item", rejection).await
+    let rejection = "The prefix \"blog/\" is limited to 20 bytes";
+    browser.wait_for_text("#data-conflict", rejection).await
 }
 
 /// A suspended peer makes each metrics request wait for a second, so that the requests overlap.

@@ -331,7 +331,7 @@ async fn user_sees_only_readable_keys() -> Result<()> {
     wait_for_texts(
         &browser,
         "#data-keys .name, .keys .size",
-        &["team/ada/", "11 B"],
+        &["team/ada/", "11 bytes"],
     )
     .await?;
     browser

@@ -119,9 +119,9 @@ async fn fetch(request: &Request) -> Result<Top, String> {
     }
 }
 
-/// A value, above its limit if it has one.
-fn limited(value: String, limit: Option<String>) -> Html {
-    html! { <>{ value }if let Some(limit) = limit { <small class="limit">{ limit }</small> }</> }
+/// A cell's content, above its limit if it has one.
+fn limited(text: String, limit: Option<String>) -> Html {
+    html! { <>{ text }if let Some(limit) = limit { <small class="limit">{ limit }</small> }</> }
 }
 
 fn clients(top: &Top, order: &UseStateHandle<Measure>) -> Html {
@@ -141,13 +141,14 @@ fn clients(top: &Top, order: &UseStateHandle<Measure>) -> Html {
     let client_row = |client: &ClientLoad| {
         let limit = client
             .watch_limit
-            .map(|limit| t!("top.watch_limit", limit = grouped(limit)));
+            .map(|limit| t!("top.watch_limit", count = grouped(limit)));
         let cells = [
-            grouped(client.requests).into(),
-            format_size(client.written_bytes).into(),
-            limited(grouped(client.watches), limit),
+            grouped(client.requests),
+            format_size(client.written_bytes),
+            grouped(client.watches),
         ];
-        row("", escape_key(client.name().as_bytes()).into(), &cells)
+        let name = escape_key(client.name().as_bytes());
+        row("", limited(name, limit), &cells)
     };
     let mut sorted = Vec::from_iter(&top.clients);
     sorted.sort_by_key(|client| Reverse(order.of(client)));

@@ -1,7 +1,7 @@
 //! Conditional writes to one key. A change applies only if the key still has the version that its user saw.
 
 use super::query::{Entry, LATEST_REVISION, Query};
-use crate::base::text::t;
+use crate::base::text::{sentence, t};
 use crate::source::live::http::{HttpError, send_bytes, send_large, send_to_range};
 use crate::source::live::requests::{Reply, Request, describe_problem, encode_bytes};
 use raftwerk_kv::MAX_VALUE_BYTES;
@@ -74,6 +74,11 @@ impl Outcome {
     pub fn is_success(&self) -> bool {
         matches!(self, Outcome::Done(_) | Outcome::Found(_))
     }
+}
+
+/// The server's message, as a sentence.
+fn rejection(reply: &Reply) -> Outcome {
+    Outcome::Failed(sentence(describe_problem(reply).trim_suffix('.')))
 }
 
 impl Change {
@@ -267,10 +272,10 @@ impl Change {
             // the lease has ended in the meantime.
             409 if self.replaces.is_none() => match self.ended_lease(self.range.clone()).await {
                 Some(ended) => Outcome::Conflict(ended),
-                None => Outcome::Failed(describe_problem(&reply)),
+                None => rejection(&reply),
             },
             _ if reply.may_have_executed() => self.look_up_outcome(describe_problem(&reply)).await,
-            _ => Outcome::Failed(describe_problem(&reply)),
+            _ => rejection(&reply),
         }
     }
 

@@ -169,7 +169,13 @@ pub fn shortened(text: &str) -> String {
 
 /// A folder's size. The server omits it for a user who may not read the whole folder.
 fn folder_size(bytes: u64) -> Html {
-    html! { if bytes > 0 { <span class="size" title={t!("data.folder_size")}>{ format_size(bytes) }</span> } }
+    let text = match bytes {
+        0 => return html! {},
+        // As in the rows of keys.
+        1..1_024 => t!("data.bytes", count = grouped(bytes)),
+        _ => format_size(bytes),
+    };
+    html! { <span class="size" title={t!("data.folder_size")}>{ text }</span> }
 }
 
 /// A warning that the page came from a stale read, if it did.
