@@ -164,7 +164,11 @@ mod tests {
             ..ClusterMetrics::default()
         });
         for (others, title, remedy) in [
-            (Condition::Up, "The NOSPACE alarm", "Delete keys"),
+            (
+                Condition::Up,
+                "The NOSPACE alarm",
+                "Find the largest folders",
+            ),
             (
                 Condition::Unreachable,
                 "No majority here",
