@@ -72,7 +72,7 @@ pub(crate) async fn serve(
         .take_until(groups.main.closed())
         // Authentication may have been enabled since the connection was opened.
         .take_while(|_| ready(is_proven || peers.stance() != Stance::Strict))
-        .map(|request| reply(groups, &relayer, request))
+        .map(|request| reply(groups, (&relayer, is_proven), request))
         .buffer_unordered(FORWARDED_REQUESTS as usize);
     // The last response has the default ID, 0. It tells the peer that the requests that are still
     // without a response were not executed.
@@ -89,12 +89,20 @@ const MAX_RESULT_BYTES: usize = FORWARDED_REPLY_BYTES / 2;
 /// Executes a request, and returns its result or error as a response with the request's ID.
 async fn reply(
     groups: &GroupRouter,
-    relayer: &Relayer,
+    (relayer, is_proven): (&Relayer, bool),
     mut request: ForwardedRequest,
 ) -> ForwardedResponse {
     let id = request.id;
     let result = match request.relay_to.take() {
-        Some(node) => Box::pin(relayer.pass_on(NodeId(node), request)).await,
+        Some(node) => {
+            let relay = async {
+                if !is_proven {
+                    check_unproven_relay(groups).await?;
+                }
+                relayer.pass_on(NodeId(node), request).await
+            };
+            Box::pin(relay).await
+        }
         None => execute(groups, request).await,
     };
     let error = match result {
@@ -115,6 +123,16 @@ async fn reply(
         id,
         problem: Some(error.json()),
         ..ForwardedResponse::default()
+    }
+}
+
+/// The next node will see this node's proof, so it cannot notice that the sender has none. This node
+/// may not know yet that authentication is enabled.
+async fn check_unproven_relay(groups: &GroupRouter) -> Result<(), ApiError> {
+    groups.main.sync_settings(RequestContext::NODE).await?;
+    match groups.node.peers.stance().accepts_unproven() {
+        true => Ok(()),
+        false => Err(problems::no_leader()),
     }
 }
 

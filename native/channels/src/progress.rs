@@ -12,6 +12,7 @@ use raftwerk_disk::flusher::FileChecker;
 use raftwerk_disk::monitor::FileStatus;
 use raftwerk_disk::wal::DirFiles;
 use raftwerk_kv::Store;
+use raftwerk_wire::ids::ReplicaId;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -34,7 +35,8 @@ pub struct Progress {
     history_bytes: AtomicU64,
     watch_bytes: AtomicU64,
     restoring: AtomicBool,
-    has_leader: AtomicBool,
+    /// The leader's ID, or 0.
+    leader: AtomicU64,
     has_seen_leader: AtomicBool,
     is_leader: AtomicBool,
     is_campaigning: AtomicBool,
@@ -66,7 +68,8 @@ impl Progress {
         self.applied.store(view.applied().0, Relaxed);
         self.revision.store(store.revision(), Relaxed);
         self.restoring.store(store.is_importing(), Relaxed);
-        self.has_leader.store(view.leader().is_some(), Relaxed);
+        let leader = view.leader().map_or(0, |leader| leader.0);
+        self.leader.store(leader, Relaxed);
         if view.leader().is_some() {
             self.has_seen_leader.store(true, Relaxed);
         }
@@ -211,7 +214,13 @@ impl Progress {
 
     /// Whether a leader is known.
     pub fn has_leader(&self) -> bool {
-        self.has_leader.load(Relaxed)
+        self.leader().is_some()
+    }
+
+    /// The leader, if one is known.
+    pub fn leader(&self) -> Option<ReplicaId> {
+        let leader = self.leader.load(Relaxed);
+        (leader != 0).then_some(ReplicaId(leader))
     }
 
     /// Whether a leader has been known at any time since startup.

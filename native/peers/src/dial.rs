@@ -405,22 +405,8 @@ pub(crate) async fn send_response(
     socket.send(Ws::text(json)).await
 }
 
-/// Runs beside a connection without a proof, and returns once one is needed.
-///
-/// Meanwhile it shares keys over other connections, so that the peer has them by then. Reconnecting
-/// instead would lose messages.
-async fn supervise_unproven(peers: &Arc<Peers>, link: &Link, proof: &Outcome) {
-    let share = async {
-        let [mut delay, max_delay] = KEY_SHARING_DELAYS;
-        // 0.11.0 sends no challenge.
-        while proof.response.is_some() && link.verified.lock().is_none() {
-            tokio::time::sleep(delay).await;
-            delay = (delay * 3 / 2).min(max_delay);
-            let limit = max_setup_timeout(peers.timing.election_max);
-            let _ = timeout(limit, share_keys(peers, link, limit)).await;
-        }
-        std::future::pending().await
-    };
+/// Runs beside a connection. Returns once it needs a proof that it lacks.
+async fn supervise(peers: &Arc<Peers>, link: &Link, proof: &Outcome) {
     let watch = async {
         let mut changes = peers.settings.subscribe();
         while peers.stance() != Stance::Strict {
@@ -428,27 +414,65 @@ async fn supervise_unproven(peers: &Arc<Peers>, link: &Link, proof: &Outcome) {
             let _ = timeout(Duration::from_secs(1), changes.changed()).await;
         }
     };
+    // There is no challenge with TLS, or from 0.11.0.
     tokio::select! {
-        () = share => {}
-        () = watch => {}
+        never = repeat_exchanges(peers, link), if proof.response.is_some() => match never {},
+        () = watch, if !proof.is_proven => {}
+        else => std::future::pending().await,
     }
 }
 
-async fn share_keys(peers: &Arc<Peers>, link: &Link, limit: Duration) -> Option<()> {
-    let url = link.url();
-    let (stream, _) = connector::attempt(&peers.client, &url, limit).await.ok()?;
-    let request = format!("ws://{}/v1/peer", url.authority).into_client_request();
-    let mut request = request.ok()?;
-    let opening = peers.open_exchange(&url, Purpose::Keys, request.headers_mut());
-    let upgraded = tokio_tungstenite::client_async(request, stream).await;
-    let (mut socket, response) = upgraded.ok()?;
-    let dialed = Some((link.id, &url));
-    let proof = peers
-        .continue_exchange(opening, dialed, response.headers())
-        .await;
-    send_response(&mut socket, &proof).await.ok()?;
-    *link.verified.lock() = proof.verified;
-    socket.next().await?.ok().map(drop)
+/// Gives the peer this node's keys and news over other connections. Reconnecting instead would lose
+/// messages.
+async fn repeat_exchanges(peers: &Arc<Peers>, link: &Link) -> Infallible {
+    let mut settings = peers.settings.subscribe();
+    let mut keyring = peers.proofs.changes.subscribe();
+    let is_due = || {
+        let last = *link.verified.lock();
+        last.is_none_or(|last| peers.has_news(link.id, last))
+    };
+    loop {
+        let [mut delay, max_delay] = KEY_SHARING_DELAYS;
+        while is_due() {
+            tokio::time::sleep(delay).await;
+            delay = (delay * 3 / 2).min(max_delay);
+            let outcome = exchange_keys(peers, link.id, &link.url()).await;
+            if let Some(verified) = outcome.and_then(|outcome| outcome.verified) {
+                *link.verified.lock() = Some(verified);
+            }
+        }
+        tokio::select! {
+            _ = settings.changed() => {}
+            _ = keyring.changed() => {}
+        }
+    }
+}
+
+/// Runs an exchange on a connection of its own. Returns `None` if that fails.
+pub(crate) async fn exchange_keys(
+    peers: &Arc<Peers>,
+    peer: NodeId,
+    url: &PeerUrl,
+) -> Option<Outcome> {
+    let limit = max_setup_timeout(peers.timing.election_max);
+    let exchange = async {
+        let (stream, _) = connector::attempt(&peers.client, url, limit).await.ok()?;
+        let request = format!("ws://{}/v1/peer", url.authority).into_client_request();
+        let mut request = request.ok()?;
+        let opening = peers.open_exchange(url, Purpose::Keys, request.headers_mut());
+        let upgraded = tokio_tungstenite::client_async(request, stream).await;
+        let (mut socket, response) = upgraded.ok()?;
+        let outcome = peers
+            .continue_exchange(opening, Some((peer, url)), response.headers())
+            .await;
+        if outcome.response.is_some() {
+            send_response(&mut socket, &outcome).await.ok()?;
+            // The peer closes the connection once it has read that.
+            socket.next().await;
+        }
+        Some(outcome)
+    };
+    timeout(limit, exchange).await.ok()?
 }
 
 /// Whether the response to an upgrade request is from a member of this cluster other than `peer`.
@@ -475,9 +499,7 @@ async fn run_connection(
         biased;
         disconnect = read_pongs(peers, link, stream, started_at, silence) => disconnect,
         Err(disconnect) = write_frames(peers, link, writer, proof, started_at) => disconnect,
-        () = Box::pin(supervise_unproven(peers, link, proof)), if !proof.is_proven => {
-            Disconnect::Closed(NEEDS_PROOF.to_string())
-        }
+        () = Box::pin(supervise(peers, link, proof)) => Disconnect::Closed(NEEDS_PROOF.to_string()),
     }
 }
 

@@ -10,6 +10,7 @@ use hyper::http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use raftwerk_channels::clock;
 use raftwerk_node::access::Secret;
+use raftwerk_node::admission::StartState;
 use raftwerk_node::admission::node_key::{
     Exchange, NodeKeys, Opening, Proof, Purpose, Response, Situation, Stance, Tag, Target, Verified,
 };
@@ -21,6 +22,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::sync::watch;
 use tracing::warn;
 
 /// The header with the opening or the challenge.
@@ -35,8 +37,6 @@ pub struct ProofOptions {
     pub requires_client_cert: bool,
     /// `--trusted-network`.
     pub trusts_network: bool,
-    /// The node is new to a cluster that exists already, and so gets its keys from there.
-    pub is_joining: bool,
     /// See [`Assignment::absent`](raftwerk_node::admission::joining::Assignment::absent).
     pub absent: BTreeSet<NodeId>,
     /// Random bytes.
@@ -74,6 +74,8 @@ pub(crate) struct Proofs {
     /// Held from taking the keyring until it is written, so that an older one never replaces a newer.
     /// It says whether the last write has failed.
     saving: Mutex<bool>,
+    /// Notified when the keyring has changed.
+    pub changes: watch::Sender<()>,
     options: ProofOptions,
 }
 
@@ -82,6 +84,7 @@ impl Proofs {
         Proofs {
             keys: Mutex::new(keys),
             saving: Mutex::default(),
+            changes: watch::Sender::default(),
             options,
         }
     }
@@ -106,7 +109,7 @@ impl Peers {
             now: clock::now(),
             is_protected: options.requires_client_cert || self.settings.may_require_auth(),
             trusts_network: options.trusts_network,
-            has_leader: progress.has_leader(),
+            leader: progress.leader().map(NodeId::of_main_replica),
             has_seen_leader: progress.has_seen_leader(),
         }
     }
@@ -122,6 +125,24 @@ impl Peers {
         self.proofs.keys.lock().believes_unproven(self.situation())
     }
 
+    /// Whether this node has TLS, or see [`NodeKeys::believes_removal`].
+    #[must_use]
+    pub fn believes_removal(&self) -> bool {
+        self.requires_tls() || self.proofs.keys.lock().believes_removal(self.situation())
+    }
+
+    /// Whether `peer` proves itself at `url`.
+    pub async fn is_proven_at(self: &Arc<Self>, peer: NodeId, url: &PeerUrl) -> bool {
+        let outcome = crate::dial::exchange_keys(self, peer, url).await;
+        outcome.is_some_and(|outcome| outcome.is_proven)
+    }
+
+    /// See [`NodeKeys::has_news`].
+    pub(crate) fn has_news(&self, peer: NodeId, last: Verified) -> bool {
+        let keys = self.proofs.keys.lock();
+        keys.has_news(self.situation(), peer, last)
+    }
+
     /// See [`NodeKeys::may_be_wiped`].
     pub(crate) fn may_be_wiped(&self) -> bool {
         self.proofs.keys.lock().may_be_wiped(self.situation())
@@ -134,11 +155,10 @@ impl Peers {
         problem.filter(|_| self.proofs.options.accepts_plaintext)
     }
 
-    /// Creates the first key, and blocks until it is stored. Call it before the node connects.
-    pub fn create_key_unless_joining(&self) {
-        let options = &self.proofs.options;
-        if options.accepts_plaintext && !options.is_joining {
-            self.proofs.keys.lock().ensure_key(None);
+    /// See [`NodeKeys::start`]. It blocks until a new key is stored.
+    pub fn start_proofs(&self, start: &StartState) {
+        if self.proofs.options.accepts_plaintext {
+            self.proofs.keys.lock().start(start);
             self.save_keys();
         }
     }
@@ -149,9 +169,7 @@ impl Peers {
             let members = self.roster.members();
             self.proofs.keys.lock().ensure_key(members.as_ref());
         }
-        if self.proofs.keys.lock().has_unused_keys() {
-            drop(self.save_keys_in_background());
-        }
+        drop(self.save_keys_in_background());
     }
 
     fn save_keys(&self) {
@@ -174,6 +192,7 @@ impl Peers {
     fn save_keys_in_background(self: &Arc<Self>) -> tokio::sync::oneshot::Receiver<()> {
         let (done, saved) = tokio::sync::oneshot::channel();
         if self.proofs.keys.lock().is_unsaved() {
+            self.proofs.changes.send_replace(());
             let peers = Arc::clone(self);
             self.tasks.save_in_background(move |_| {
                 peers.save_keys();
@@ -194,7 +213,7 @@ impl Peers {
         if url.tls {
             return None;
         }
-        let opening = self.proofs.keys.lock().open(purpose);
+        let opening = self.proofs.keys.lock().open(self.situation(), purpose);
         write(&opening, request);
         Some((opening, introduction::bytes(request).to_vec()))
     }

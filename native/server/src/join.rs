@@ -33,6 +33,7 @@ fn lifecycle(options: &NodeOptions, url: String) -> Lifecycle {
         resolved_join: options.names.resolved_join.clone(),
         expect: placement.expect,
         stands_by: stands_by(placement.expect, placement.keep_size, placement.preemptible),
+        is_protected: options.tls.require_client_cert && !options.listen_tls,
     }
 }
 

@@ -143,18 +143,17 @@ impl RunningNode {
         };
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);
-        let is_joining = disk.start.has_no_history && !disk.start.is_new;
+        let is_joining = disk.start.is_joining();
         let absent = options.names.absent.iter().filter(|_| is_joining);
         let proofs = ProofOptions {
             accepts_plaintext: !options.listen_tls,
             requires_client_cert: options.tls.require_client_cert,
             trusts_network: options.api.trusted_network,
-            is_joining,
             absent: absent.copied().collect(),
             seed: random_secret(),
         };
         let peers = state.peers(&checked, hello, urls, disk.moved, records, proofs);
-        peers.create_key_unless_joining();
+        peers.start_proofs(&disk.start);
         // Two kinds of entry take effect as soon as they are written. An entry may enable
         // authentication. Or it may have a newer format, which `identity.json` must record to keep
         // older versions out of this directory. The previous process may have crashed between

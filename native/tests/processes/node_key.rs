@@ -5,12 +5,15 @@ use crate::common::members::STABLE_TIMING;
 use crate::common::{Cluster, TIMEOUT, wait_for};
 use futures_util::{SinkExt, StreamExt};
 use raftwerk_core::ClusterId;
-use raftwerk_disk::identity::NODE_KEY_FILE;
+use raftwerk_disk::identity::{JOINING_FILE, NODE_KEY_FILE};
+use raftwerk_launcher::Process;
+use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
@@ -289,6 +292,57 @@ async fn impostor_at_a_dead_members_address_gets_nothing() {
     cluster.expect_log(3, "it lacks the node key");
     cluster.expect_curl("-u root:heron17 http://@3/v1/kv/later?read=stale", "404");
     assert_eq!(fs::read(cluster.data(1).join(NODE_KEY_FILE)).unwrap(), keys);
+}
+
+/// Nodes 1 and 2, with the README's flags and authentication.
+fn protected_pair(cluster: &Cluster) -> [Process; 2] {
+    let first = cluster.launch(1, "node --data n1 --listen @1 --bootstrap");
+    let second = cluster.launch(2, "node --data n2 --listen @2 --join @1");
+    cluster.expect_log(2, "joined the cluster");
+    protect(cluster, SUCCESS);
+    as_root(cluster, 2, "put key value", SUCCESS);
+    [first, second]
+}
+
+#[test]
+fn removed_node_believes_its_leader() {
+    let cluster = Cluster::reserve_addresses(2);
+    let _nodes = protected_pair(&cluster);
+    as_root(&cluster, 1, "member remove 2", SUCCESS);
+    cluster.expect_log(2, "root must run `raftwerk member add 3");
+    let state = fs::read_to_string(cluster.directory().join("n2").join(JOINING_FILE)).unwrap();
+    assert!(state.contains("is_protected"), "{state}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn impostor_cannot_report_a_removal() {
+    let cluster = Cluster::reserve_addresses(2);
+    let [first, _second] = protected_pair(&cluster);
+    let mut status: Status = cluster.client(1).try_json("/v1/cluster").await.unwrap();
+    status.members.truncate(1);
+    status.commit = status.last;
+    let body = serde_json::to_string(&status).unwrap();
+    drop(first);
+    let impostor = TcpListener::bind(cluster.expand("@1")).await.unwrap();
+    let mut demands = 0;
+    while demands < 2 {
+        let (mut stream, _) = timeout(TIMEOUT, impostor.accept()).await.unwrap().unwrap();
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n")
+            && let Ok(byte) = stream.read_u8().await
+        {
+            head.push(byte);
+        }
+        let head = String::from_utf8_lossy_owned(head);
+        // That is the last step before the node archives its data.
+        assert!(!head.starts_with("GET /readyz"), "it believes the status");
+        demands += u32::from(head.contains(r#""purpose":"keys""#));
+        let length = body.len();
+        let response = format!(
+            "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+        );
+        let _ = stream.write_all(response.as_bytes()).await;
+    }
 }
 
 /// The manual's way to replace the key, and then to recover from one node.

@@ -78,6 +78,8 @@ pub struct Discovery {
     pub join: Vec<String>,
     /// The same with IP addresses, which members advertise by default.
     pub resolved_join: Vec<String>,
+    /// See [`Lifecycle::is_protected`](super::lifecycle::Lifecycle::is_protected).
+    pub is_protected: bool,
     /// The last cluster that has responded in this run.
     pub seen_cluster: Option<String>,
     /// The last node that has looked for a member at this address, preferably a leader.
@@ -133,6 +135,10 @@ impl Discovery {
     /// Whether the flags or the directory name the caller's cluster. A wiped member knows only
     /// `--join`, which may be down. Any other empty node may just be reusing an address.
     fn may_follow(&self, claim: &Introduction) -> bool {
+        // Without a key, it cannot check the caller, who would then get its clients' requests.
+        if self.is_protected || self.state.is_protected {
+            return false;
+        }
         let is_named = claim.lists(&self.join) || claim.lists(&self.resolved_join);
         self.state.cluster.is_some() || (claim.leads && !claim.is_probe && is_named)
     }

@@ -56,6 +56,8 @@ pub struct Lifecycle {
     pub expect: Option<u8>,
     /// See [`stands_by`](super::joining::stands_by).
     pub stands_by: bool,
+    /// Its clients need a certificate, but its peers do not, because `--listen` has no TLS.
+    pub is_protected: bool,
 }
 
 /// Why the process must exit.

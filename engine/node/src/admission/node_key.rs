@@ -41,6 +41,10 @@
 //! # Who needs a proof
 //!
 //! See [`Stance`]. Introductions from other clusters need none, so that a second cluster is detected.
+//!
+//! A follower's log may lag far behind the entry that enables authentication. So each opening says
+//! whether the dialer demands proofs, a follower does as its leader does, and a connected node repeats
+//! the exchange whenever it [has news](NodeKeys::has_news).
 
 mod exchange;
 mod keyring;
@@ -50,8 +54,9 @@ mod tests;
 pub use exchange::{Challenge, Exchange, Opening, Proof, Purpose, Response, Tag};
 pub use keyring::Keyring;
 
-use super::is_same_address;
+use super::{StartState, is_same_address};
 use crate::access::Secret;
+use crate::used_ids::UsedIds;
 use exchange::{Role, is_signed, sign};
 use raftwerk_core::{Span, Time};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
@@ -83,8 +88,8 @@ pub struct Situation {
     pub is_protected: bool,
     /// `--trusted-network`.
     pub trusts_network: bool,
-    /// Whether `main` has a leader.
-    pub has_leader: bool,
+    /// The leader of `main`.
+    pub leader: Option<NodeId>,
     /// Whether it has had one in this run.
     pub has_seen_leader: bool,
 }
@@ -145,6 +150,9 @@ pub struct Target<'a> {
 pub struct Verified {
     /// What proves a forwarded or relayed request to that process.
     pub request_proof: Tag,
+    /// What the target has learned: [`Situation::is_protected`], and the version of the holders.
+    is_protected: bool,
+    holders_version: u64,
 }
 
 /// How a dialed member has responded, if it was not with a proof.
@@ -170,7 +178,14 @@ pub struct NodeKeys {
     stored_keys: usize,
     is_unsaved: bool,
     has_started_without_key: bool,
-    has_created_key: bool,
+    /// See [`StartState::is_new`].
+    is_new: bool,
+    /// Its first addresses are from a status.
+    is_joining: bool,
+    /// Rises with each new holder or key.
+    holders_version: u64,
+    /// The peers whose last proven opening said that they demand proofs.
+    protected_peers: BTreeSet<NodeId>,
     /// They stand for the members until those are known.
     first_peers: BTreeSet<NodeId>,
     offers: VecDeque<Keyring>,
@@ -199,7 +214,10 @@ impl NodeKeys {
             stored_keys: keyring.keys.len(),
             is_unsaved: false,
             has_started_without_key: keyring.keys.is_empty(),
-            has_created_key: false,
+            is_new: false,
+            is_joining: false,
+            holders_version: 0,
+            protected_peers: BTreeSet::new(),
             keyring,
             first_peers: peers,
             offers: VecDeque::new(),
@@ -209,8 +227,17 @@ impl NodeKeys {
         }
     }
 
-    /// Creates a key if the node has none. Call it at the start, unless the node is joining, and
-    /// whenever it leads: all members may have joined a cluster that ran 0.11.0.
+    /// Call it before the node connects, and store the keys.
+    pub fn start(&mut self, start: &StartState) {
+        self.is_new = start.is_new;
+        self.is_joining = start.is_joining();
+        if !self.is_joining {
+            self.ensure_key(None);
+        }
+    }
+
+    /// Creates a key if the node has none. Call it whenever the node leads: all members may have
+    /// joined a cluster that ran 0.11.0.
     pub fn ensure_key(&mut self, members: Option<&BTreeSet<NodeId>>) {
         if !self.keyring.keys.is_empty() {
             return;
@@ -218,7 +245,6 @@ impl NodeKeys {
         let key = self.draw();
         self.keyring.keys.push(key);
         self.keyring.partners = members.unwrap_or(&self.first_peers).clone();
-        self.has_created_key = true;
         self.is_unsaved = true;
     }
 
@@ -275,9 +301,11 @@ impl NodeKeys {
         self.members_with(now, finding).next().is_some()
     }
 
-    /// A joining node has no settings, so it relies on what the members say.
+    /// A joining node has neither settings nor a key, so it relies on what any member says.
     fn is_protected(&self, situation: Situation) -> bool {
+        let is_protected = |leader| self.protected_peers.contains(&leader);
         situation.is_protected
+            || situation.leader.is_some_and(is_protected)
             || (self.keys().is_empty() && self.has_found(situation.now, Finding::Protected))
     }
 
@@ -292,10 +320,11 @@ impl NodeKeys {
                 false => Stance::Strict,
             };
         }
-        // These have no peers yet that could prove themselves.
-        let is_first_run = self.has_created_key && !situation.has_seen_leader;
-        let is_alone = !self.keys().is_empty() && self.keyring.holders.is_empty();
-        let is_open = situation.has_leader || self.has_found(now, Finding::Open);
+        // These have missed nothing, and have no peers yet that could prove themselves.
+        let is_first_run = self.is_new && !situation.has_seen_leader;
+        let is_alone =
+            !self.is_joining && self.first_peers.is_empty() && self.keyring.holders.is_empty();
+        let is_open = situation.leader.is_some() || self.has_found(now, Finding::Open);
         match is_tolerant || is_first_run || is_alone || is_open {
             true => Stance::Open,
             false => Stance::Undecided,
@@ -315,10 +344,26 @@ impl NodeKeys {
         self.has_started_without_key && !situation.has_seen_leader
     }
 
+    /// Whether a status without a proof may make the node archive its data. One without a key has none.
+    #[must_use]
+    pub fn believes_removal(&self, situation: Situation) -> bool {
+        self.stance(situation) != Stance::Strict || self.keys().is_empty()
+    }
+
+    /// At the dialer: whether to repeat the exchange with a connected peer. Holders spread through the
+    /// leader, because an exchange on every link for each new member would not scale.
+    #[must_use]
+    pub fn has_news(&self, situation: Situation, peer: NodeId, last: Verified) -> bool {
+        let has_leader_end = [Some(self.node), Some(peer)].contains(&situation.leader);
+        last.is_protected != situation.is_protected
+            || (has_leader_end && last.holders_version != self.holders_version)
+    }
+
     /// At the dialer: begins an exchange.
-    pub fn open(&mut self, purpose: Purpose) -> Opening {
+    pub fn open(&mut self, situation: Situation, purpose: Purpose) -> Opening {
         Opening {
             node: self.node,
+            is_protected: situation.is_protected,
             purpose,
             nonce: self.nonce(),
         }
@@ -373,7 +418,7 @@ impl NodeKeys {
         let mut offers = self.offers.iter();
         let confirmed = offers.position(|offer| offer.keys.iter().all(is_proven));
         if let Some(offer) = confirmed.and_then(|index| self.offers.remove(index)) {
-            self.is_unsaved |= self.keyring.merge(&offer.keys, &offer.holders);
+            self.merge(&offer.keys, &offer.holders);
         }
     }
 
@@ -394,7 +439,8 @@ impl NodeKeys {
         let is_strict = [self.stance(situation), challenge.stance].contains(&Stance::Strict);
         let may_be_relayed = |target: &Target| {
             let is_own_address = is_same_address(&target.url.to_string(), &challenge.url);
-            let is_doubtful = is_strict && !target.is_trusted_address && !is_own_address;
+            let is_trusted = target.is_trusted_address && !self.is_joining;
+            let is_doubtful = is_strict && !is_trusted && !is_own_address;
             target.node != challenge.node || (is_doubtful && shared_key.is_some())
         };
         let Some(target) = target.filter(|target| !may_be_relayed(target)) else {
@@ -427,8 +473,12 @@ impl NodeKeys {
         self.on_proven(target.node);
         response.proof = Some(sign(&key, &response.text(exchange, &cluster, Role::Dialer)));
         let text = exchange::request_text(&cluster, challenge.node, challenge.boot);
-        let request_proof = sign(&key, &text);
-        (response, Some(Verified { request_proof }))
+        let verified = Verified {
+            request_proof: sign(&key, &text),
+            is_protected: exchange.opening.is_protected,
+            holders_version: self.holders_version,
+        };
+        (response, Some(verified))
     }
 
     /// At the dialer: the target has sent no challenge, so it runs 0.11.0.
@@ -461,10 +511,16 @@ impl NodeKeys {
 
     fn on_proven(&mut self, peer: NodeId) {
         self.findings.remove(&peer);
-        self.is_unsaved |= self
-            .keyring
-            .holders
-            .add([peer, self.node].map(|NodeId(id)| [id, id]));
+        let mut both = UsedIds::default();
+        both.add([peer, self.node].map(|NodeId(id)| [id, id]));
+        self.merge(&[], &both);
+    }
+
+    fn merge(&mut self, keys: &[Secret], holders: &UsedIds) {
+        if self.keyring.merge(keys, holders) {
+            self.is_unsaved = true;
+            self.holders_version += 1;
+        }
     }
 
     /// At the acceptor: ends an exchange.
@@ -475,8 +531,16 @@ impl NodeKeys {
             keys.any(|key| is_signed(key, &text, response.proof.as_slice()))
         };
         if is_valid(Role::Dialer) {
-            self.on_proven(exchange.opening.node);
-            self.is_unsaved |= self.keyring.merge(&response.keys, &response.holders);
+            let opening = exchange.opening;
+            self.on_proven(opening.node);
+            self.merge(&response.keys, &response.holders);
+            // A forwarding connection may have been opened before a link's newer exchange.
+            if opening.purpose != Purpose::Forwarding {
+                match opening.is_protected {
+                    true => self.protected_peers.insert(opening.node),
+                    false => self.protected_peers.remove(&opening.node),
+                };
+            }
             return Proof::Connection;
         }
         if is_valid(Role::Introducer) {
@@ -504,7 +568,7 @@ impl NodeKeys {
     pub fn problem(&self, situation: Situation) -> Option<HealthProblem> {
         let now = situation.now;
         let refusing = self.members_with(now, Finding::Protected).next();
-        let problem = if let Some(peer) = refusing.filter(|_| !situation.has_leader) {
+        let problem = if let Some(peer) = refusing.filter(|_| situation.leader.is_none()) {
             let message = format!(
                 "it cannot prove to node {peer} that it is a member: it lacks the node key"
             );

@@ -36,6 +36,12 @@ pub struct StartState {
 }
 
 impl StartState {
+    /// Whether the node is new to a cluster that exists already.
+    #[must_use]
+    pub fn is_joining(&self) -> bool {
+        self.has_no_history && !self.is_new
+    }
+
     /// Inspects the log of node `me`.
     #[must_use]
     pub fn of(me: NodeId, initial_members: &[NodeId], log: &Durable) -> StartState {

@@ -163,6 +163,29 @@ fn wiped_node_follows_a_claim_only_in_place_of_its_join_address() {
 }
 
 #[test]
+fn protected_node_only_reports_a_claim() {
+    for (has_flag, was_protected) in [(false, false), (true, false), (false, true)] {
+        let state = JoinState {
+            is_protected: was_protected,
+            ..JoinState::default()
+        };
+        let mut discovery = Discovery {
+            state: state.after_removal(1, Some(OURS.to_string()), Vec::new()),
+            is_protected: has_flag,
+            ..Discovery::default()
+        };
+        discovery.on_introduction(Introduction {
+            leads: true,
+            ..claim(OURS)
+        });
+        let follows = !discovery.referrals(&round(Vec::new())).is_empty();
+        assert_eq!(follows, !has_flag && !was_protected);
+        let reason = wait_reason(&mut discovery, Vec::new());
+        assert_eq!(reason.contains("calling from http://host:2"), !follows);
+    }
+}
+
+#[test]
 fn former_members_are_passed_on_and_probed_within_bounds() {
     let disks = (1..=20).map(|id| (NodeId(id), format!("{id:016x}")));
     let admission = Admission::new(disks.collect(), Vec::new(), false);

@@ -41,6 +41,9 @@ pub struct JoinState {
     /// The IDs that this directory had in `cluster`, newest first. It rotates their backups.
     #[serde(default)]
     pub earlier_ids: Vec<NodeId>,
+    /// Its cluster demands a [node key](crate::admission::node_key).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_protected: bool,
 }
 
 impl JoinState {
@@ -124,6 +127,7 @@ impl JoinState {
         }
         JoinState {
             earlier_ids: self.earlier_ids,
+            is_protected: self.is_protected,
             token,
             was_member: true,
             former_peers: self.former_peers,

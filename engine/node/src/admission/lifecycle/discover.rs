@@ -35,6 +35,7 @@ impl Lifecycle {
             cluster: self.flags.cluster,
             join: self.join.clone(),
             resolved_join: self.resolved_join.clone(),
+            is_protected: self.is_protected,
             ..Discovery::default()
         };
         host.search(async |network| {

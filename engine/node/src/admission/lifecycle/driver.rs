@@ -144,6 +144,12 @@ pub trait Running: Directory {
     /// See [`Admission::has_lost_data`](crate::admission::Admission::has_lost_data).
     fn has_lost_data(&self) -> bool;
 
+    /// Whether it has TLS, or [`believes_removal`](crate::admission::node_key::NodeKeys::believes_removal).
+    fn believes_removal(&self) -> bool;
+
+    /// Whether `peer` proves itself at `url`.
+    async fn is_proven_at(&self, peer: NodeId, url: &str) -> bool;
+
     /// Waits until its directory is durably marked as a copy. Returns
     /// [`Locations::is_original_address`].
     async fn copy_detected(&self) -> bool;

@@ -1,8 +1,8 @@
 //! Runs a [`Monitor`] in rounds, until a running node has lost its ID.
 
-use super::driver::{Network, Running};
+use super::driver::{Directory, Network, Running};
 use super::{Lifecycle, follow, is_removal_committed, prepare_rejoin};
-use crate::admission::joining::referrals;
+use crate::admission::joining::{has_removed, leader_url, referrals};
 use crate::admission::{Monitor, REMOVED};
 use futures_util::future::{Either, join, select};
 use raftwerk_core::ClusterId;
@@ -48,8 +48,13 @@ impl Lifecycle {
     /// Waits until the leader confirms that this node's removal is committed, and returns its status.
     async fn wait_for_removal(&self, network: &impl Network, node: &impl Running) -> Status {
         let mut monitor = Monitor::default();
+        let mut recorded = None;
         loop {
             network.sleep(Monitor::INTERVAL).await;
+            let is_protected = !node.believes_removal();
+            if recorded != Some(is_protected) && record_protection(node, is_protected).is_ok() {
+                recorded = Some(is_protected);
+            }
             let Some(local) = node.status().await else {
                 continue;
             };
@@ -70,14 +75,51 @@ impl Lifecycle {
                 let responses = all.round.members.iter();
                 let next = referrals(responses.filter(|status| status.cluster == local.cluster));
                 follow(network, &mut all, &next).await;
-                let mut statuses = all.round.members;
+                let statuses = all.round.members;
                 if let Some(index) = monitor.on_round(&local, &at_join.round.members, &statuses)
-                    && is_removal_committed(network, &all.addresses[index], &statuses[index]).await
+                    && let report = (&all.addresses[index], &statuses[index])
+                    && let Some(leader) = confirm_removal(network, node, local.node, report).await
                 {
-                    return statuses.swap_remove(index);
+                    return leader;
                 }
             }
             node.report(monitor.problem(network.now(), &local));
         }
     }
+}
+
+/// Stores [`JoinState::is_protected`](crate::admission::joining::JoinState::is_protected). A removed
+/// node needs it after it has archived its settings.
+fn record_protection<D: Directory>(dir: &D, is_protected: bool) -> Result<(), D::Error> {
+    let state = dir.join_state()?;
+    let Some(mut state) = state.filter(|state| state.is_protected != is_protected) else {
+        return Ok(());
+    };
+    state.is_protected = is_protected;
+    dir.store_join_state(&state)
+}
+
+/// Returns the status of a leader that has committed the removal of `id`, which `status` reports.
+async fn confirm_removal<N: Network>(
+    network: &N,
+    node: &impl Running,
+    id: NodeId,
+    (address, status): (&N::Address, &Status),
+) -> Option<Status> {
+    if node.believes_removal() {
+        let is_committed = is_removal_committed(network, address, status).await;
+        return is_committed.then(|| status.clone());
+    }
+    // An impostor at a dead member's address may have written that status.
+    let url = leader_url(status)?;
+    if !node.is_proven_at(status.node, &url).await {
+        return None;
+    }
+    let leader = network.survey(&[url]).await;
+    let mut responses = leader.addresses.iter().zip(leader.round.members);
+    let (address, proven) = responses.find(|(_, proven)| {
+        (&proven.cluster, proven.node) == (&status.cluster, status.node) && has_removed(proven, id)
+    })?;
+    let is_committed = is_removal_committed(network, address, &proven).await;
+    is_committed.then_some(proven)
 }

@@ -26,7 +26,7 @@ impl Tag {
 pub enum Purpose {
     /// Raft messages, or a probe.
     Link,
-    /// Only the exchange, beside a link that was opened before its ends shared a key.
+    /// Only the exchange, such as beside a link that was opened before its ends shared a key.
     Keys,
     /// Forwarded requests. Its [`Response`] has only a proof.
     Forwarding,
@@ -36,6 +36,8 @@ pub enum Purpose {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Opening {
     pub(super) node: NodeId,
+    /// Its [`Situation::is_protected`](super::Situation::is_protected).
+    pub(super) is_protected: bool,
     /// What the connection is for.
     pub purpose: Purpose,
     pub(super) nonce: Tag,

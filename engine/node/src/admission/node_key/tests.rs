@@ -11,7 +11,7 @@ const PROTECTED: Situation = Situation {
     now: Time(0),
     is_protected: true,
     trusts_network: false,
-    has_leader: false,
+    leader: None,
     has_seen_leader: false,
 };
 
@@ -63,7 +63,11 @@ fn target(node: NodeId) -> Target<'static> {
 
 /// Runs an exchange up to the dialer's response.
 fn begin(dialer: &mut NodeKeys, acceptor: &mut NodeKeys, target: Target) -> (Exchange, Response) {
-    let exchange = acceptor.challenge(PROTECTED, dialer.open(Purpose::Link), b"introduction");
+    let exchange = acceptor.challenge(
+        PROTECTED,
+        dialer.open(PROTECTED, Purpose::Link),
+        b"introduction",
+    );
     dialer.adopt(&exchange, target);
     store(dialer);
     let (response, _) = dialer.respond(PROTECTED, &exchange, Some(target));
@@ -110,7 +114,7 @@ fn responses_and_challenges_cannot_be_replayed() {
     let reflected = Response::with_proof(again.challenge.proofs[0]);
     assert_eq!(second.verify(&again, reflected), Proof::None);
     let replayed = Exchange {
-        opening: first.open(Purpose::Link),
+        opening: first.open(PROTECTED, Purpose::Link),
         ..old
     };
     let (response, verified) = first.respond(PROTECTED, &replayed, Some(target(NodeId(2))));
@@ -131,7 +135,7 @@ fn proof_covers_the_keys_and_the_introduction() {
 #[test]
 fn request_proof_ends_with_the_run_of_its_receiver() {
     let (mut first, mut second) = pair();
-    let exchange = second.challenge(PROTECTED, first.open(Purpose::Link), b"");
+    let exchange = second.challenge(PROTECTED, first.open(PROTECTED, Purpose::Link), b"");
     let (_, verified) = first.respond(PROTECTED, &exchange, Some(target(NodeId(2))));
     let proof = verified.unwrap().request_proof;
     assert!(second.verifies_request(proof));
@@ -196,7 +200,7 @@ fn cluster_without_authentication_connects_at_any_address() {
         is_trusted_address: false,
         ..target(NodeId(2))
     };
-    let exchange = second.challenge(UNPROTECTED, first.open(Purpose::Link), b"");
+    let exchange = second.challenge(UNPROTECTED, first.open(UNPROTECTED, Purpose::Link), b"");
     let (response, _) = first.respond(UNPROTECTED, &exchange, Some(reported));
     assert_eq!(second.verify(&exchange, response), Proof::Connection);
 }
@@ -245,7 +249,7 @@ fn key_is_used_only_once_it_is_stored() {
     let mut first = creator(1, 1);
     let mut joiner = start(2, 2, None);
     dial(&mut first, &mut joiner);
-    let exchange = first.challenge(PROTECTED, joiner.open(Purpose::Link), b"");
+    let exchange = first.challenge(PROTECTED, joiner.open(PROTECTED, Purpose::Link), b"");
     joiner.adopt(&exchange, target(NodeId(1)));
     let (response, _) = joiner.respond(PROTECTED, &exchange, Some(target(NodeId(1))));
     assert!(response.proof.is_none() && joiner.is_unsaved());
@@ -253,16 +257,54 @@ fn key_is_used_only_once_it_is_stored() {
 
 #[test]
 fn node_without_a_leader_may_have_missed_authentication() {
+    let upgraded = creator(1, 1);
+    assert_eq!(upgraded.stance(UNPROTECTED), Stance::Undecided);
     let mut node = restart(&pair().0, 3);
     assert_eq!(node.stance(UNPROTECTED), Stance::Undecided);
     let led = Situation {
-        has_leader: true,
+        leader: Some(NodeId(2)),
         ..UNPROTECTED
     };
     assert_eq!(node.stance(led), Stance::Open);
     // Without authentication, a rollback needs no flag.
     node.on_old_release(Time(0), target(NodeId(2)));
     assert_eq!(node.stance(UNPROTECTED), Stance::Open);
+}
+
+#[test]
+fn lagging_follower_does_as_its_leader_does() {
+    let (mut leader, mut follower) = pair();
+    let led = |situation| Situation {
+        leader: Some(NodeId(1)),
+        ..situation
+    };
+    let mut last = None;
+    for (situation, expected) in [(PROTECTED, Stance::Strict), (UNPROTECTED, Stance::Open)] {
+        let situation = led(situation);
+        assert!(last.is_none_or(|last| leader.has_news(situation, NodeId(2), last)));
+        let opening = leader.open(situation, Purpose::Keys);
+        let exchange = follower.challenge(led(UNPROTECTED), opening, b"");
+        let (response, verified) = leader.respond(situation, &exchange, Some(target(NodeId(2))));
+        follower.verify(&exchange, response);
+        assert_eq!(follower.stance(led(UNPROTECTED)), expected);
+        assert!(!leader.has_news(situation, NodeId(2), verified.unwrap()));
+        last = verified;
+    }
+    // Node 2 must also learn that node 3 has the key.
+    introduce(&mut leader, &mut start(3, 3, None));
+    assert!(leader.has_news(led(UNPROTECTED), NodeId(2), last.unwrap()));
+}
+
+/// The status at a `--join` address may name an impostor's URL as a member's.
+#[test]
+fn joining_node_connects_only_at_advertised_addresses() {
+    let (mut first, mut joiner) = pair();
+    joiner.start(&StartState {
+        is_new: false,
+        has_no_history: true,
+        required_peers: Vec::new(),
+    });
+    assert_eq!(dial(&mut joiner, &mut first), Proof::Introduction);
 }
 
 #[test]

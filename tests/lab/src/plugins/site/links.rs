@@ -5,7 +5,7 @@ use super::server::{Caller, ProcessId, Server};
 use super::{STEP, Site, unix_seconds};
 use raftwerk_core::{Span, Time};
 use raftwerk_node::ReplicaInput;
-use raftwerk_node::admission::node_key::{Proof, Stance};
+use raftwerk_node::admission::node_key::{Proof, Stance, Verified};
 use raftwerk_node::admission::{
     Dialer, DuplicateCheck, HandshakeError, Introduction, Meeting, OtherProcess, PROBE_INTERVAL,
     PeerAddress, Rejection, Side, candidate_addresses, check_handshake, check_process,
@@ -30,8 +30,8 @@ struct Outgoing {
     connection: Option<ProcessId>,
     /// The peer proved itself on this connection.
     is_proven: bool,
-    /// It has done so on this or on another one.
-    is_verified: bool,
+    /// Its last proof on this or on another one.
+    verified: Option<Verified>,
     last_tried: Option<PeerUrl>,
     next_attempt: Time,
     duplicate_check: DuplicateCheck,
@@ -72,7 +72,7 @@ impl Links {
 
     pub fn are_verified(&self) -> bool {
         let mut links = self.outgoing.values();
-        links.all(|link| link.connection.is_none() || link.is_verified)
+        links.all(|link| link.connection.is_none() || link.verified.is_some())
     }
 
     fn keeps(&self, peer: NodeId) -> bool {
@@ -97,7 +97,7 @@ impl Server {
             address: PeerAddress::new(parsed, None),
             connection: None,
             is_proven: false,
-            is_verified: false,
+            verified: None,
             last_tried: None,
             next_attempt: Time(0),
             duplicate_check: DuplicateCheck::default(),
@@ -259,22 +259,27 @@ impl Server {
         }
     }
 
-    /// Repeats the exchange beside a connection that was opened without a proof.
+    /// Repeats the exchange beside a connection that has no proof, or if there is news.
     fn share_keys(&mut self, site: &mut Site, peer: NodeId, process: ProcessId) {
         let now = site.now;
+        let situation = self.situation(now);
         let link = self.links.link(peer);
-        if link.is_proven {
-            return;
+        if !link.is_proven {
+            self.keys.on_still_connected(now, peer);
         }
-        self.keys.on_still_connected(now, peer);
-        if link.is_verified || now < link.next_attempt || site.server(process.host).is_none() {
+        let is_due = match link.verified {
+            Some(last) => self.keys.has_news(situation, peer, last),
+            None => now >= link.next_attempt,
+        };
+        if !is_due || site.server(process.host).is_none() {
             return;
         }
         link.next_attempt = now + PROBE_INTERVAL;
         let url = link.address.known.clone();
         if let Some(acceptor) = site.process(process) {
             let proofs = self.exchange_proofs(now, acceptor, Some((peer, &url)));
-            self.links.link(peer).is_verified = proofs.is_acceptor_proven;
+            let link = self.links.link(peer);
+            link.verified = proofs.acceptor.or(link.verified);
         }
     }
 
@@ -319,8 +324,8 @@ impl Server {
             return None;
         }
         link.duplicate_check = DuplicateCheck::default();
-        link.is_proven = proofs.is_acceptor_proven;
-        link.is_verified = link.is_proven;
+        link.is_proven = proofs.acceptor.is_some();
+        link.verified = proofs.acceptor;
         if link.address.mark_reached(&url) && self.links.keeps(peer) {
             self.dir.addresses.insert(peer, text);
         }
@@ -355,7 +360,7 @@ impl Server {
         admitted
             .and_then(|()| acceptor.validate(now, &hello, Some(introduction)))
             .inspect_err(|err| {
-                if !proofs.is_acceptor_proven && !self.believes_unproven(now) {
+                if proofs.acceptor.is_none() && !self.believes_unproven(now) {
                     return;
                 }
                 if err.rejection() == Rejection::DataLost {
@@ -384,7 +389,7 @@ impl Server {
         acceptor.links.incoming.insert(id, incoming);
         acceptor.knows_protection |= self.settings().access.enabled;
         let hello = acceptor.hello_to(id);
-        self.check_proof(now, &hello, proofs.is_acceptor_proven)
+        self.check_proof(now, &hello, proofs.acceptor.is_some())
             .and_then(|()| self.validate(now, &hello, None))
             .inspect(|()| self.knows_protection |= acceptor.settings().access.enabled)
             .inspect_err(|err| {

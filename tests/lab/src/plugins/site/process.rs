@@ -6,6 +6,7 @@
 use super::Site;
 use super::host::{Host, Process};
 use super::modes;
+use super::proofs::Protection;
 use super::server::Server;
 use futures_util::future::{Either, select};
 use raftwerk_core::Time;
@@ -16,6 +17,7 @@ use raftwerk_node::admission::{Introduction, Locations, join_request};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeSet;
 use std::future::{pending, poll_fn};
@@ -138,6 +140,7 @@ impl Driver {
             url: host.url.clone(),
             join: host.command.join(),
             expect: host.command.expect(),
+            is_protected: site.security.protection == Protection::Certificates,
             ..Lifecycle::default()
         };
         let stored = dir.identity.map(|identity| Stored {
@@ -253,6 +256,28 @@ impl Running for Driver {
 
     fn has_lost_data(&self) -> bool {
         self.server().node.admission().has_lost_data()
+    }
+
+    fn believes_removal(&self) -> bool {
+        let now = self.site().now;
+        let server = self.server();
+        server.keys.believes_removal(server.situation(now))
+    }
+
+    async fn is_proven_at(&self, peer: NodeId, url: &str) -> bool {
+        let (Some(host), Ok(url)) = (self.reach(url).await, PeerUrl::parse(url)) else {
+            return false;
+        };
+        let site = &mut *self.site();
+        let Ok([own, other]) = site.hosts.get_disjoint_mut([self.index, host]) else {
+            return false;
+        };
+        let (Some(dialer), Some(acceptor)) = (own.server_mut(), other.server_mut()) else {
+            return false;
+        };
+        let proofs = dialer.exchange_proofs(site.now, acceptor, Some((peer, &url)));
+        site.counters.add("site.removals_checked", 1);
+        proofs.acceptor.is_some()
     }
 
     async fn copy_detected(&self) -> bool {

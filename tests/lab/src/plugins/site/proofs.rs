@@ -11,7 +11,7 @@ use raftwerk_core::{ClusterId, Time};
 use raftwerk_node::access::Secret;
 use raftwerk_node::admission::is_same_address;
 use raftwerk_node::admission::node_key::{
-    Exchange, NodeKeys, Proof, Purpose, Response, Situation, Stance, Target,
+    Exchange, NodeKeys, Proof, Purpose, Response, Situation, Stance, Target, Verified,
 };
 use raftwerk_sim::Stream;
 use raftwerk_wire::frame::PeerHello;
@@ -69,7 +69,7 @@ pub fn seed(bits: u64) -> Secret {
 #[derive(Clone, Copy)]
 pub struct Proofs {
     pub dialer: Proof,
-    pub is_acceptor_proven: bool,
+    pub acceptor: Option<Verified>,
 }
 
 impl Server {
@@ -77,12 +77,12 @@ impl Server {
         self.knows_protection || self.settings().access.enabled
     }
 
-    fn situation(&self, now: Time) -> Situation {
+    pub fn situation(&self, now: Time) -> Situation {
         Situation {
             now,
             is_protected: self.is_protected(),
             trusts_network: false,
-            has_leader: self.view().leader().is_some(),
+            leader: self.view().leader().map(NodeId::of_main_replica),
             has_seen_leader: self.has_seen_leader,
         }
     }
@@ -112,9 +112,10 @@ impl Server {
         now: Time,
         acceptor: (&mut NodeKeys, Situation),
         dialed: Option<(NodeId, &PeerUrl)>,
-    ) -> (Exchange, Response, bool) {
+    ) -> (Exchange, Response, Option<Verified>) {
         let (acceptor, situation) = acceptor;
-        let exchange = acceptor.challenge(situation, self.keys.open(Purpose::Link), &[]);
+        let opening = self.keys.open(self.situation(now), Purpose::Link);
+        let exchange = acceptor.challenge(situation, opening, &[]);
         let members = self.members.clone();
         let target = dialed.map(|(node, url)| Target {
             node,
@@ -128,7 +129,7 @@ impl Server {
         self.store_keys();
         let (response, verified) = self.keys.respond(self.situation(now), &exchange, target);
         self.store_keys();
-        (exchange, response, verified.is_some())
+        (exchange, response, verified)
     }
 
     pub fn exchange_proofs(
@@ -139,20 +140,22 @@ impl Server {
     ) -> Proofs {
         let situation = acceptor.situation(now);
         let dialed = dialed.filter(|_| acceptor.hello.cluster == self.hello.cluster);
-        let (exchange, response, is_acceptor_proven) =
+        let (exchange, response, verified) =
             self.respond(now, (&mut acceptor.keys, situation), dialed);
         let dialer = acceptor.keys.verify(&exchange, response);
         acceptor.store_keys();
         Proofs {
             dialer,
-            is_acceptor_proven,
+            acceptor: verified,
         }
     }
 
     /// The node has requested a status from an address where no host listens. An impostor there
     /// reports that the unreachable members have moved to it.
     pub fn query_squatter(&mut self, site: &mut Site, url: &str, unreachable: &BTreeSet<NodeId>) {
-        if !site.security.has_squatter || self.stance(site.now) != Stance::Strict {
+        // Constant reports would crowd out the true addresses.
+        let is_active = site.security.has_squatter && site.rng.below(8) == 0;
+        if !is_active || self.stance(site.now) != Stance::Strict {
             return;
         }
         let url = PeerUrl::parse(url).expect("the site's URLs are valid");
@@ -179,7 +182,7 @@ impl Server {
         };
         let proofs = self.exchange_proofs(now, acceptor, Some((peer, url)));
         site.counters.add("site.relayed_exchanges", 1);
-        if proofs.is_acceptor_proven || proofs.dialer == Proof::Connection {
+        if proofs.acceptor.is_some() || proofs.dialer == Proof::Connection {
             site.security.report(self, "connects through", url);
         }
     }
@@ -212,10 +215,10 @@ impl Server {
             squatter.on_stored(&keyring);
         }
         let situation = self.situation(site.now);
-        let (_, response, is_proven) =
+        let (_, response, verified) =
             self.respond(site.now, (&mut squatter, situation), Some((peer, url)));
         site.counters.add("site.squatters", 1);
-        if is_proven || response.proof.is_some() || response.has_keys() {
+        if verified.is_some() || response.proof.is_some() || response.has_keys() {
             site.security.report(self, "trusts", url);
         }
     }
@@ -256,11 +259,9 @@ impl Site {
             .security
             .enabled_at
             .is_some_and(|at| at < server.started_at);
-        // The manual lists these limits: nobody can tell such a node what it has missed.
-        let is_exempt = self.security.has_squatter
-            || self.keeps_images
-            || self.has_superseded
-            || server.has_created_key;
+        // Nobody can tell such a node what it has missed. A wiped one never gets the key.
+        let is_exempt =
+            self.security.has_squatter || self.keeps_images || self.has_superseded || server.is_new;
         if !is_later || is_exempt {
             return Ok(());
         }

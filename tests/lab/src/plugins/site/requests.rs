@@ -59,7 +59,7 @@ impl Driver {
     }
 
     /// Delivers a request, and returns the host that has received it.
-    async fn reach(&self, url: &str) -> Option<usize> {
+    pub async fn reach(&self, url: &str) -> Option<usize> {
         self.travel().await?;
         let host = self.site().connect(self.index, url)?;
         if self.site().hosts[host].is_responsive() {

@@ -126,7 +126,7 @@ pub struct Server {
     pub acknowledged: Vec<(u64, u64)>,
     pub has_seen_leader: bool,
     pub keys: NodeKeys,
-    pub has_created_key: bool,
+    pub is_new: bool,
     /// Its flags, its log or a peer say that nodes need a proof.
     pub knows_protection: bool,
     inbox: Vec<Packet>,
@@ -186,13 +186,10 @@ impl Server {
         admission.newer_logs.clone_from(&dir.locations.newer_logs);
         let start = StartState::of(id, &dir.initial_members, &dir.log);
         admission.start(site.now, &start);
-        let is_joining = start.has_no_history && !start.is_new;
         let mut present = BTreeSet::from_iter(dir.addresses.keys().copied());
-        present.retain(|peer| !(is_joining && dir.absent.contains(peer)));
+        present.retain(|peer| !(start.is_joining() && dir.absent.contains(peer)));
         let mut keys = NodeKeys::new(&hello, dir.keyring.clone(), present, proofs::seed(boot));
-        if !is_joining {
-            keys.ensure_key(None);
-        }
+        keys.start(&start);
         let enables_authentication = |entry: &Entry| matches!(&entry.body, EntryBody::Command(command) if enabling_revision(command).is_some());
         let knows_protection = site.security.protection == Protection::Certificates
             || dir.log.entries.iter().any(enables_authentication);
@@ -244,7 +241,7 @@ impl Server {
             members: None,
             acknowledged: Vec::new(),
             has_seen_leader: false,
-            has_created_key: keys.is_unsaved(),
+            is_new: start.is_new,
             keys,
             knows_protection,
             inbox: Vec::new(),
