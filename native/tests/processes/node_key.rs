@@ -262,7 +262,8 @@ async fn replaced_disk_learns_of_its_loss_and_a_new_node_needs_root() {
     let node = cluster.join(1);
     cluster.expect_log(node, "root must run `raftwerk member add 4");
     expect_closed(&cluster, node);
-    assert!(!cluster.data(node).join(NODE_KEY_FILE).exists());
+    let keyring = fs::read_to_string(cluster.data(node).join(NODE_KEY_FILE)).unwrap();
+    assert!(keyring.contains(r#""keys":[]"#), "{keyring}");
     as_root(&cluster, 2, "member add 4 @4", SUCCESS);
     expect_service(&cluster, "joined");
 }

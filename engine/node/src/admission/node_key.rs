@@ -180,7 +180,7 @@ pub struct NodeKeys {
     has_started_without_key: bool,
     /// See [`StartState::is_new`].
     is_new: bool,
-    /// Its first addresses are from a status.
+    /// It gets its keys from the cluster, and its first addresses from a status.
     is_joining: bool,
     /// Rises with each new holder or key.
     holders_version: u64,
@@ -206,6 +206,9 @@ impl NodeKeys {
     ) -> NodeKeys {
         let cluster = hello.cluster.to_string();
         let keyring = stored.filter(|stored| stored.cluster == cluster);
+        let is_joining = keyring
+            .as_ref()
+            .is_some_and(|stored| stored.keys.is_empty());
         let keyring = keyring.unwrap_or_else(|| Keyring::new(cluster));
         NodeKeys {
             node: hello.node,
@@ -215,7 +218,7 @@ impl NodeKeys {
             is_unsaved: false,
             has_started_without_key: keyring.keys.is_empty(),
             is_new: false,
-            is_joining: false,
+            is_joining,
             holders_version: 0,
             protected_peers: BTreeSet::new(),
             keyring,
@@ -230,7 +233,12 @@ impl NodeKeys {
     /// Call it before the node connects, and store the keys.
     pub fn start(&mut self, start: &StartState) {
         self.is_new = start.is_new;
-        self.is_joining = start.is_joining();
+        if start.is_joining() {
+            self.is_joining = true;
+            // A file without keys tells the next run that the node was not upgraded from 0.11.0. If it
+            // created a key then, it would offer that at a dead member's address.
+            self.is_unsaved |= self.keyring.keys.is_empty();
+        }
         if !self.is_joining {
             self.ensure_key(None);
         }

@@ -308,6 +308,22 @@ fn joining_node_connects_only_at_advertised_addresses() {
 }
 
 #[test]
+fn node_that_has_joined_creates_no_key_after_a_restart() {
+    let state = |has_no_history| StartState {
+        is_new: false,
+        has_no_history,
+        required_peers: Vec::new(),
+    };
+    let mut joiner = start(2, 2, None);
+    joiner.start(&state(true));
+    for (stored, keys) in [(joiner.take_unsaved(), 0), (None, 1)] {
+        let mut restarted = start(2, 3, stored);
+        restarted.start(&state(false));
+        assert_eq!(restarted.keyring.keys.len(), keys);
+    }
+}
+
+#[test]
 fn old_release_keeps_the_cluster_open_only_while_it_runs() {
     let mut node = creator(1, 1);
     node.on_old_release(Time(0), target(NodeId(2)));

@@ -274,7 +274,7 @@ impl Server {
         if !is_due || site.server(process.host).is_none() {
             return;
         }
-        link.next_attempt = now + PROBE_INTERVAL;
+        link.next_attempt = now + BACKOFF;
         let url = link.address.known.clone();
         if let Some(acceptor) = site.process(process) {
             let proofs = self.exchange_proofs(now, acceptor, Some((peer, &url)));

@@ -2,6 +2,7 @@
 
 use super::host::{Advice, Command, Host, Process};
 use super::modes::Mode;
+use super::server::Server;
 use super::{FIRST_SPARE_PORT, Site};
 use crate::runner::CheckError;
 use raftwerk_core::Span;
@@ -214,8 +215,11 @@ impl Site {
                 self.has_quorum(|_| true) && !self.detectable_copies().is_empty()
             }
             Operation::CopyStoppedCluster => {
+                // The manual says that a node must not move before it has its key.
+                let has_key = |server: &Server| server.links.are_verified();
                 self.is_possible(Operation::CopyDirectories)
                     && (0..self.size).all(|host| self.is_member(host))
+                    && (0..self.size).all(|host| self.server(host).is_some_and(has_key))
             }
             Operation::FollowAdvice(host) => self.hosts[host].advice(self.now).is_some(),
             Operation::EnableAuthentication => self.may_enable_authentication(),
