@@ -47,15 +47,22 @@ fn a_full_store_is_reported_and_recovers_without_etcdctl() {
         // follows.
         run(&put("z1"), SUCCESS);
         run(&put("z2"), "raftwerk compact");
-        assert_reported(&cluster, "alarm_nospace", "critical", "NOSPACE");
+        if range == "main" {
+            assert_reported(&cluster, "alarm_nospace", "critical", "NOSPACE");
+            run("alarm list", "1\tNOSPACE");
+        } else {
+            assert_reported(&cluster, "quota_exceeded", "critical", "zoo has reached");
+            run("put flag on", SUCCESS);
+        }
         cluster.expect_curl("@1/readyz", "200 OK");
-        run("alarm list", "1\tNOSPACE");
         run("del z1", SUCCESS);
         run("compact 999999", "status: 1");
         for _repeated in 0..2 {
             run(&format!("compact --range {range}"), "compacted to");
         }
-        run("alarm disarm", SUCCESS);
+        if range == "main" {
+            run("alarm disarm", SUCCESS);
+        }
         run(&put("z2"), SUCCESS);
         cluster.expect_cli(CHECK, SUCCESS);
         cluster.expect_log(1, "resolved: ");
