@@ -326,7 +326,6 @@ async fn perform(
             check_root()?;
             large_json(folders::of_group(group, origin, prefix).await?).await
         }
-        ForwardedOperation::KeepsLimits => Ok(ForwardedResponse::default()),
         ForwardedOperation::CompactionSteps(revision) => {
             check_root()?;
             json(compaction_steps(group, origin, revision).await?).await

@@ -362,13 +362,6 @@ async fn peer(
     {
         return Err(listener::not_a_node());
     }
-    if let Some(sender) = raftwerk_peers::introduction::read(&headers)
-        && sender.cluster == main.node.cluster
-        && peers.links.url(sender.node).is_some()
-        && let Some(version) = headers.get("raftwerk-version")
-    {
-        main.node.versions.record(sender.node, version.as_bytes());
-    }
     let mut response = upgrade.on_upgrade(async move |socket| {
         let stopped = reached(main.node.phases.clone(), ShutdownPhase::Stopped);
         raftwerk_peers::accept::serve(&main.node.peers, headers, pending, socket, stopped).await;

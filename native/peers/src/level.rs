@@ -107,9 +107,10 @@ impl PeerLevels {
     ) -> Result<(), HandshakeError> {
         let mut levels = self.known.lock();
         // The peer was forgotten during the handshake.
-        if self.links.find(id).is_none() {
+        let Some(link) = self.links.find(id) else {
             return Ok(());
-        }
+        };
+        *link.version.lock() = headers.get(VERSION_HEADER).cloned();
         let auth_revision = headers
             .get(AUTH_HEADER)
             .and_then(|value| value.to_str().ok()?.parse().ok());
@@ -144,6 +145,12 @@ impl PeerLevels {
             return Some(LEVEL);
         }
         self.known.lock().get(&id).copied()
+    }
+
+    /// A peer's release, if it has connected since this node started.
+    #[must_use]
+    pub fn version_of(&self, id: NodeId) -> Option<HeaderValue> {
+        self.links.find(id)?.version.lock().clone()
     }
 
     /// Inspects a command that a range (shard) has applied, in case it announces that

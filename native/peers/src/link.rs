@@ -2,6 +2,7 @@
 
 use crate::limits::PEER_BULK_FRAMES;
 use crate::queue::Queue;
+use hyper::http::HeaderValue;
 use parking_lot::{Mutex, MutexGuard};
 use raftwerk_node::admission::PeerAddress;
 use raftwerk_node::admission::node_key::Verified;
@@ -64,6 +65,8 @@ pub(crate) struct Link {
     pub up: AtomicBool,
     /// Present while the peer is connected without TLS, and has proved itself.
     pub verified: Mutex<Option<Verified>>,
+    /// The release in its last handshake.
+    pub version: Mutex<Option<HeaderValue>>,
     pub round_trip: RoundTrip,
     /// Why there is no connection; `None` before the first try.
     pub error: Mutex<Option<String>>,
@@ -91,6 +94,7 @@ impl Link {
             wake_sender: Notify::new(),
             up: AtomicBool::new(false),
             verified: Mutex::default(),
+            version: Mutex::default(),
             round_trip: RoundTrip::default(),
             error: Mutex::default(),
             logged_errors: Mutex::default(),

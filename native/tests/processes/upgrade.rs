@@ -377,3 +377,17 @@ async fn member_that_moved_before_the_upgrade_stays_connected() {
     restart_protected(&mut cluster, 3, Version::New);
     expect_closed(&cluster, 1);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn limits_wait_for_the_last_member() {
+    let mut cluster = protected_release().await;
+    let limit = "access limit-bytes shop/ 1000";
+    for id in [1, 2] {
+        restart_protected(&mut cluster, id, Version::New);
+    }
+    as_root(&cluster, 1, limit, "node 3 runs 0.11.0");
+    restart_protected(&mut cluster, 3, Version::New);
+    cluster.kill(3);
+    as_root(&cluster, 1, limit, "status: 0");
+}

@@ -6,7 +6,6 @@ use super::backup::{BackupSchedule, Backups};
 use super::clients::Clients;
 use super::permits::NodePermits;
 use super::startup::Startup;
-use super::versions::AnnouncedVersions;
 use crate::auth::audit::AuditLog;
 use crate::auth::login::has_changed_password;
 use crate::forwarding::connection_pool::ConnectionPool;
@@ -70,7 +69,6 @@ pub struct LocalNode {
     pub permits: NodePermits,
     pub clients: Clients,
     pub access_queue: AccessQueue,
-    pub versions: AnnouncedVersions,
     pub own_url: PeerUrl,
     pub peers: Arc<Peers>,
     /// The settings of the cluster, as far as this node knows them.
@@ -135,7 +133,6 @@ impl LocalNode {
             permits: NodePermits::default(),
             clients: Clients::default(),
             access_queue: AccessQueue::default(),
-            versions: AnnouncedVersions::default(),
             problems: watch::Sender::default(),
             findings: watch::Sender::default(),
             disk_demand: watch::Sender::default(),

@@ -82,8 +82,6 @@ pub enum ForwardedOperation {
     FindLeader,
     /// Measures this prefix and its largest folders.
     Folders(raftwerk_kv::Payload),
-    /// Does nothing. A release without byte and watch limits rejects it as unknown.
-    KeepsLimits,
 }
 
 impl EncodeHead for ForwardedHead {
@@ -109,7 +107,6 @@ impl ForwardedOperation {
             | KeepAlive(_)
             | LeaseToChange(_)
             | FindLeader
-            | KeepsLimits
             | Change(_)
             | Transfer(_) => TrafficClass::Small,
             Write { paged: true } => TrafficClass::PagedWrites,
