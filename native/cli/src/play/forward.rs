@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 /// Largest body that is forwarded; the node checks the exact limit.
-const MAX_BODY_BYTES: usize = raftwerk_api::limits::TXN_BYTES + (64 << 10);
+const MAX_BODY_BYTES: usize = raftwerk_wire::access::MAX_ACCESS_FILE_BYTES + (64 << 10);
 /// The maximum number of nodes tried for one request.
 const MAX_ATTEMPTS: usize = 3;
 /// The timeout for all attempts together, slightly longer than a node's own request timeout.
