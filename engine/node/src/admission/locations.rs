@@ -207,7 +207,8 @@ impl Locations {
     }
 
     /// The URL of the previous run, if it is not `url`.
-    pub(super) fn moved_from(&self, url: &str) -> Option<&str> {
+    #[must_use]
+    pub fn moved_from(&self, url: &str) -> Option<&str> {
         let previous = self.own.as_ref()?.url.as_str();
         (!is_same_address(previous, url)).then_some(previous)
     }

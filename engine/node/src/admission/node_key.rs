@@ -206,9 +206,7 @@ impl NodeKeys {
     ) -> NodeKeys {
         let cluster = hello.cluster.to_string();
         let keyring = stored.filter(|stored| stored.cluster == cluster);
-        let is_joining = keyring
-            .as_ref()
-            .is_some_and(|stored| stored.keys.is_empty());
+        let is_joining = keyring.as_ref().is_some_and(|stored| !stored.has_key());
         let keyring = keyring.unwrap_or_else(|| Keyring::new(cluster));
         NodeKeys {
             node: hello.node,
@@ -216,7 +214,7 @@ impl NodeKeys {
             url: hello.url.clone(),
             stored_keys: keyring.keys.len(),
             is_unsaved: false,
-            has_started_without_key: keyring.keys.is_empty(),
+            has_started_without_key: !keyring.has_key(),
             is_new: false,
             is_joining,
             holders_version: 0,
@@ -237,7 +235,7 @@ impl NodeKeys {
             self.is_joining = true;
             // A file without keys tells the next run that the node was not upgraded from 0.11.0. If it
             // created a key then, it would offer that at a dead member's address.
-            self.is_unsaved |= self.keyring.keys.is_empty();
+            self.is_unsaved |= !self.keyring.has_key();
         }
         if !self.is_joining {
             self.ensure_key(None);
@@ -247,7 +245,7 @@ impl NodeKeys {
     /// Creates a key if the node has none. Call it whenever the node leads: all members may have
     /// joined a cluster that ran 0.11.0.
     pub fn ensure_key(&mut self, members: Option<&BTreeSet<NodeId>>) {
-        if !self.keyring.keys.is_empty() {
+        if self.keyring.has_key() {
             return;
         }
         let key = self.draw();
@@ -416,8 +414,7 @@ impl NodeKeys {
     /// At the dialer: adopts the offer that the challenge confirms, if any. Store it, then respond.
     pub fn adopt(&mut self, exchange: &Exchange, target: Target) {
         // A node that has joined may have got its keys from an impostor, so nobody merges them.
-        let may_adopt =
-            self.keyring.keys.is_empty() || self.keyring.partners.contains(&target.node);
+        let may_adopt = !self.keyring.has_key() || self.keyring.partners.contains(&target.node);
         if !may_adopt || !self.is_first_contact(target) || exchange.challenge.node != target.node {
             return;
         }
@@ -556,7 +553,7 @@ impl NodeKeys {
         }
         let mut offer = Keyring::new(String::new());
         offer.merge(&response.keys, &response.holders);
-        if !offer.keys.is_empty() && !self.offers.contains(&offer) {
+        if offer.has_key() && !self.offers.contains(&offer) {
             self.offers.push_front(offer);
             self.offers.truncate(MAX_OFFERS);
         }

@@ -122,6 +122,8 @@ struct Site {
     has_superseded: bool,
     /// The IDs that were already removed when their originals yielded to a copy.
     removed_ids: BTreeSet<NodeId>,
+    /// The committed members of the last leader.
+    last_members: BTreeSet<NodeId>,
     /// The first disk of each node of the first cluster.
     first_disks: BTreeMap<NodeId, u64>,
     next_port: usize,
@@ -177,6 +179,7 @@ impl Site {
             next_port: FIRST_SPARE_PORT,
             has_moved: false,
             removed_ids: BTreeSet::new(),
+            last_members: BTreeSet::new(),
             history: Vec::new(),
             counters: Counters::default(),
             rng,

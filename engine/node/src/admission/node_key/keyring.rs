@@ -31,6 +31,12 @@ impl Keyring {
         }
     }
 
+    /// False for a node that has joined, and still waits for its key.
+    #[must_use]
+    pub fn has_key(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
     /// Adds another node's keys and holders. Returns whether anything was new.
     pub(super) fn merge(&mut self, keys: &[Secret], holders: &UsedIds) -> bool {
         let count = self.keys.len();

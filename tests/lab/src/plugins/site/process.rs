@@ -130,6 +130,11 @@ impl Driver {
         let dir = &mut host.stored;
         let is_forced = dir.is_archive_scheduled && dir.locations.is_copy;
         if flags.must_archive(is_forced) && (dir.is_archive_scheduled || dir.is_removed) {
+            // Nobody can tell a removed member's copy from a move of that member.
+            if host.is_copy {
+                let left = dir.locations.moved_from(&host.url);
+                site.released.extend(left.map(str::to_string));
+            }
             dir.archive(site.rng.bits());
             host.is_copy = false;
             site.counters.add("site.rejoins", 1);

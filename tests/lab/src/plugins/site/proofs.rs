@@ -243,6 +243,21 @@ impl Site {
         }
     }
 
+    /// Applies the remedy of `node_unproven`, if the host reports that.
+    pub(super) fn copy_key_if_advised(&mut self, host: usize) -> bool {
+        let problem = |server: &Server| server.keys.problem(server.situation(self.now));
+        let is_advised = self.server(host).and_then(problem).is_some();
+        let Some(leader) = self.leader().filter(|_| is_advised) else {
+            return false;
+        };
+        let keyring = leader.dir.keyring.clone();
+        self.log(&format!("  host {host} gets a copy of the key"));
+        self.hosts[host].stop();
+        self.hosts[host].stored.keyring = keyring;
+        self.start(host);
+        true
+    }
+
     /// A node that starts after authentication was enabled must never accept an impostor, even if it
     /// has missed that change.
     pub(super) fn check_impostors(&mut self, index: usize) -> Result<(), CheckError> {

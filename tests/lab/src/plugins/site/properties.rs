@@ -95,6 +95,13 @@ impl Site {
 
     /// A copy may take over a removed ID from its absent original, which needs a new one anyway.
     fn check_original(&mut self, index: usize, id: NodeId) -> Result<(), CheckError> {
+        if let Some(members) = self.leader().and_then(|leader| leader.members.as_ref())
+            && *members != self.last_members
+        {
+            let last = self.last_members.clone();
+            self.last_members = members.clone();
+            self.removed_ids.extend(last.difference(&self.last_members));
+        }
         let dir = self.hosts[index].directory();
         let members = || self.leader()?.members.as_ref();
         if dir.locations.is_copy && members().is_some_and(|members| !members.contains(&id)) {

@@ -16,6 +16,7 @@ use super::{STEP, Site};
 use crate::runner::CheckError;
 use raftwerk_core::{EntryBody, Span};
 use raftwerk_node::admission::OUTDATED_DIRECTORY;
+use raftwerk_node::admission::node_key::Keyring;
 use raftwerk_node::node::MAIN;
 
 /// A host gets an image in one step of this many. Those of a sole voter matter most.
@@ -165,6 +166,7 @@ impl Site {
         let knows = |url: &String| image.addresses.values().any(|known| known == url);
         let mut others = (0..self.size).filter(|other| *other != host);
         let have_all_moved = !was_alone && others.all(|other| !knows(&self.hosts[other].url));
+        let had_key = image.keyring.as_ref().is_some_and(Keyring::has_key);
         self.hosts[host].stored = image;
         self.start(host);
         let commit = self.leader().map(|leader| leader.view().commit());
@@ -173,7 +175,11 @@ impl Site {
                 && site.server(host).map(|server| server.node[MAIN].applied()) >= commit
         };
         self.run_for(CAMPAIGN_TIME)?;
-        if !self.run_until(CATCH_UP_TIME, has_caught_up)? {
+        let mut is_repaired = self.run_until(CATCH_UP_TIME, has_caught_up)?;
+        if !is_repaired && !had_key && self.copy_key_if_advised(host) {
+            is_repaired = self.run_until(CATCH_UP_TIME, has_caught_up)?;
+        }
+        if !is_repaired {
             self.replace_if_advised(host, was_alone)?;
         }
         if have_all_moved && was_removed && !has_caught_up(self) {
