@@ -81,9 +81,9 @@ fn parse(body: &[u8], prunes: bool) -> Result<(Desired, Option<bool>), String> {
         ..Desired::default()
     };
     for (role, permissions) in file.roles {
-        let permissions: Option<_> = permissions.into_iter().map(permission).collect();
-        let permissions = permissions
-            .ok_or_else(|| format!("a permission of role {role:?} has both `end` and `prefix`"))?;
+        let permissions: Result<_, _> = permissions.into_iter().map(permission).collect();
+        let permissions =
+            permissions.map_err(|fault| format!("a permission of role {role:?} has {fault}"))?;
         desired.roles.insert(role, permissions);
     }
     Ok((desired, file.enabled))
@@ -96,16 +96,22 @@ fn permission(
         end,
         prefix,
     }: FilePermission,
-) -> Option<Permission> {
+) -> Result<Permission, &'static str> {
     let (key, end) = match prefix {
-        true if !end.is_empty() => return None,
+        true if !end.is_empty() => return Err("both `end` and `prefix`"),
+        // This catches a template with an unset variable.
+        true if key.is_empty() => {
+            return Err(
+                r#"an empty prefix, which matches every key. To permit all keys, write "key": "\u0000", "end": "\u0000" without "prefix""#,
+            );
+        }
         true => interval(key, prefix),
         false => (
             key_of(key.as_bytes()).into_owned(),
             key_of(end.as_bytes()).into_owned(),
         ),
     };
-    Some(Permission { key, end, right })
+    Ok(Permission { key, end, right })
 }
 
 /// The parts of a file that differ from the cluster, but are never applied.

@@ -209,6 +209,7 @@ fn rejected_file_changes_nothing() {
             " ".repeat(raftwerk_wire::access::MAX_ACCESS_FILE_BYTES + 1),
             "exceeds",
         ),
+        (teams().to_string().replace("shop/", ""), "an empty prefix"),
         (reaching.to_string(), "also logs/"),
     ] {
         save(&cluster, file);
@@ -221,6 +222,35 @@ fn rejected_file_changes_nothing() {
     as_root(&cluster, "access apply f --literal-prefix");
     // Only a new permission needs the flag.
     assert_eq!(as_root(&cluster, "access apply f"), "made 0 changes\n");
+}
+
+#[test]
+fn file_permits_all_keys_in_the_form_that_is_printed() {
+    let cluster = shared_cluster(1);
+    let mut file = teams();
+    file["roles"]["shop"] = folder("");
+    save(&cluster, file.to_string());
+    let error = run_as(&cluster, "root", 1, "access apply f");
+    assert!(
+        error.contains(r#""key": "\u0000", "end": "\u0000""#),
+        "{error}"
+    );
+    run_as(&cluster, "ada", 1, "put other v");
+
+    file["roles"]["shop"] = json!([{"right": "readwrite", "key": "\0", "end": "\0"}]);
+    save(&cluster, file.to_string());
+    as_root(&cluster, "access apply f --prune");
+    run_as(&cluster, "ada", 0, "put other v");
+    let printed = as_root(&cluster, "access --json");
+    assert_eq!(
+        printed.parse::<Value>().unwrap()["roles"]["shop"],
+        file["roles"]["shop"]
+    );
+    save(&cluster, printed);
+    assert_eq!(
+        as_root(&cluster, "access apply f --prune"),
+        "made 0 changes\n"
+    );
 }
 
 #[test]
