@@ -180,6 +180,31 @@ fn bench_runs_on_both_apis_with_tls_and_a_user() {
 }
 
 #[test]
+fn shared_cluster_commands_work_with_tls_and_a_user() {
+    let cluster = Cluster::reserve_addresses(4);
+    let _node = cluster.launch_node(1, SINGLE_NODE);
+    let client_flags = "--endpoint https://@1 --cacert n1/tls/ca.pem --user root:pw --timeout 60";
+    for (name, text) in [
+        ("teams", r#"{"users": {"ada": []}, "roles": {}}"#),
+        ("keys", r#"{"prefix": "a/", "keys": {"x": "1"}}"#),
+    ] {
+        write(cluster.directory().join(name), text).unwrap();
+    }
+    for (line, expected) in [
+        ("access add-user root pw", SUCCESS),
+        ("access grant root root", SUCCESS),
+        ("access enable", SUCCESS),
+        ("put a/gone 1", SUCCESS),
+        ("access apply teams", "add user ada"),
+        ("import keys --prune", "deleted 1"),
+        ("access limit-bytes a/ 1KiB", SUCCESS),
+        ("top", "1.0 KiB"),
+    ] {
+        cluster.expect_cli(&format!("{line} {client_flags}"), expected);
+    }
+}
+
+#[test]
 fn peer_routes_are_closed_to_clients() {
     let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --etcd-listen @2,https://@2,@3"));

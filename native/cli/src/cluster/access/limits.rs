@@ -8,6 +8,7 @@ use crate::client::neighbor;
 use raftwerk_server::options::units;
 use raftwerk_wire::access::AccessChange;
 use raftwerk_wire::metrics::format_size;
+use raftwerk_wire::problem::ErrorKind;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum LimitCommand {
@@ -71,7 +72,19 @@ pub async fn run(endpoints: &Endpoints, command: &LimitCommand) -> Result<Output
             AccessChange::UnlimitWatches { role: role.clone() }
         }
     };
-    send(endpoints, &change, note).await
+    let result = send(endpoints, &change, note).await;
+    result.map_err(explain_unknown_change)
+}
+
+/// 0.11.0 has no limits, and its error kind is that of any malformed change.
+fn explain_unknown_change(mut failure: Failure) -> Failure {
+    if failure.server_error == Some(ErrorKind::BadChange)
+        && failure.detail.contains("unknown variant")
+    {
+        failure.detail =
+            "the node is too old for limits. Nothing was changed. Upgrade every node first".into();
+    }
+    failure
 }
 
 pub fn describe_bytes(prefix: &str, bytes: u64) -> String {
@@ -81,4 +94,23 @@ pub fn describe_bytes(prefix: &str, bytes: u64) -> String {
 pub fn describe_watches(role: &str, watches: u64) -> String {
     let noun = if watches == 1 { "watch" } else { "watches" };
     format!("limit on the role {role}: {watches} {noun} per user and node")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unknown_change_asks_for_an_upgrade() {
+        for (detail, is_old) in [
+            ("cannot read the body: unknown variant `limit_bytes`", true),
+            ("cannot read the body: invalid value", false),
+        ] {
+            let failure = explain_unknown_change(Failure {
+                server_error: Some(ErrorKind::BadChange),
+                ..Failure::new(ErrorKind::BadChange.name(), detail)
+            });
+            assert_eq!(failure.detail.contains("Upgrade"), is_old);
+        }
+    }
 }
