@@ -70,6 +70,14 @@ pub fn terminated(prefix: &[u8], separator: u8) -> Bytes {
     }
 }
 
+/// The prefix to record in a file that lacks some of the keys under `prefix`. Without its final
+/// separators, it still imports the same keys, but cannot be pruned.
+#[must_use]
+pub fn partial_prefix(prefix: &[u8]) -> &[u8] {
+    let last = prefix.iter().rposition(|byte| !is_separator(byte));
+    &prefix[..last.map_or(0, |at| at + 1)]
+}
+
 /// Builds a key and checks its length.
 pub fn join_key(prefix: &[u8], rest: &[u8]) -> Result<Bytes, Error> {
     let key = [prefix, rest].concat();

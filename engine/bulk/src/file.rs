@@ -3,9 +3,9 @@
 mod parser;
 mod reader;
 
-pub use parser::parse;
+pub use parser::{parse, parse_with_leased};
 
-use crate::destination::terminated;
+use crate::destination::{ends_within_name, partial_prefix, terminated};
 use crate::escape::escape_for_file;
 use crate::transport::Meter;
 use crate::{
@@ -59,6 +59,17 @@ impl Document {
             Format::Raftwerk if common.starts_with(&with_slash) => with_slash,
             Format::Raftwerk => self.prefix.clone(),
         }
+    }
+
+    /// The prefix that `to` replaces. That is the recorded one, plus the final separator of `to` if the
+    /// file has that separator in its keys instead.
+    #[must_use]
+    pub fn replaced_by(&self, to: &[u8]) -> Bytes {
+        let separator = to.last().filter(|_| !ends_within_name(to));
+        let folder = separator.map(|separator| terminated(&self.prefix, *separator));
+        folder
+            .filter(|folder| self.entries.keys().all(|key| key.starts_with(folder)))
+            .unwrap_or_else(|| self.prefix.clone())
     }
 }
 
@@ -120,12 +131,13 @@ pub async fn export_old_values(transport: &impl Transport, plan: &Plan) -> Resul
         keys.extend(change.before.clone().map(|old| (change.key.clone(), old)));
         meter.count(0).await?;
     }
-    // The file lacks the unchanged keys, so an attempt to roll back by pruning with it would delete
-    // them. Without a prefix, that attempt is rejected.
-    let prefix = if plan.prunes {
-        Vec::new()
+    let folder = parent_folder(common_prefix(keys.keys()));
+    let removed = &plan.baseline.removed.folders;
+    // Rolling back by pruning must not delete the unchanged keys, which the file lacks.
+    let prefix = if removed.iter().any(|whole| folder.starts_with(whole)) {
+        folder.to_vec()
     } else {
-        parent_folder(common_prefix(keys.keys())).to_vec()
+        partial_prefix(folder).to_vec()
     };
     write(transport, &prefix, keys).await
 }

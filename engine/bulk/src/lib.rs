@@ -35,12 +35,13 @@ mod undo;
 mod verify;
 
 pub use apply::{Outcome, apply};
-pub use destination::{Ambiguity, Destination, ends_within_name};
+pub use destination::{Ambiguity, Destination, ends_within_name, partial_prefix};
 pub use diff::{Diff, Hunk, unchanged};
 pub use error::{Access, Error};
 pub use escape::{escape_key, escape_line, is_binary, unescape_key};
 pub use file::{
     Document, Export, Format, export, export_at, export_found, export_old_values, parse,
+    parse_with_leased,
 };
 pub use neighbor::find_neighbor;
 pub use plan::{Change, Kind, Operation, Plan, Selection, plan};

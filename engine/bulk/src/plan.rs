@@ -11,6 +11,7 @@ use crate::verify::{Baseline, Summary};
 use crate::{
     Bytes, Destination, Document, Error, Format, Phase, Stored, Transport, check_size, prune,
 };
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The source of a copy, rename or delete.
@@ -27,8 +28,9 @@ pub struct Selection {
 pub enum Operation {
     /// Writes the keys of a file, and leaves all other keys alone.
     Import(Arc<Document>, Destination),
-    /// Writes the keys of a file, and deletes the other keys of its folder, except leased ones.
-    ImportAndPrune(Arc<Document>, Destination),
+    /// Writes the keys of a file, and deletes the other keys of its folder, except leased ones. It
+    /// also spares the given keys, which the file lists with a lease.
+    ImportAndPrune(Arc<Document>, Destination, BTreeSet<Bytes>),
     /// Copies keys, except leased ones.
     Copy(Selection, Destination),
     /// Copies keys, and deletes the source of each copy.
@@ -122,8 +124,6 @@ pub struct Plan {
     denied: Option<Error>,
     /// Whether this is an undo that starts with deletions, which are useful even if the rest does not fit.
     frees_space_first: bool,
-    /// Whether this is an import that deletes the keys that its file lacks.
-    pub(crate) prunes: bool,
     pub(crate) batches: Vec<Batch>,
     pub(crate) baseline: Baseline,
 }
@@ -159,12 +159,11 @@ impl Plan {
 pub async fn plan(transport: &impl Transport, operation: &Operation) -> Result<Plan, Error> {
     let mut plan = Plan::default();
     match operation {
-        Operation::Import(document, destination)
-        | Operation::ImportAndPrune(document, destination) => {
-            plan.prunes = matches!(operation, Operation::ImportAndPrune(..));
-            import(transport, document, destination, &mut plan).await?;
-            check_file_prefix(transport, document, destination, &mut plan).await?;
-            check_keys_only(document, &mut plan)?;
+        Operation::Import(document, destination) => {
+            import(transport, document, destination, None, &mut plan).await?;
+        }
+        Operation::ImportAndPrune(document, destination, leased) => {
+            import(transport, document, destination, Some(leased), &mut plan).await?;
         }
         Operation::Copy(selection, destination) => {
             plan.baseline.source = Summary::read(transport, &destination.from).await?;
@@ -198,15 +197,20 @@ pub async fn plan(transport: &impl Transport, operation: &Operation) -> Result<P
         Err(err) if err.kind().status() == 403 => plan.denied = Some(err),
         result => result?,
     }
+    if let Operation::ImportAndPrune(document, destination, leased) = operation {
+        prune::check_groups(transport, document, destination, leased, &plan).await?;
+    }
     plan.frees_space_first = matches!(operation, Operation::Undo(_))
         && plan.changes.first().map(Change::kind) == Some(Kind::Delete);
     Ok(plan)
 }
 
+/// With `spared`, it also deletes the folder's keys that are neither there nor in the file.
 async fn import(
     transport: &impl Transport,
     document: &Document,
     destination: &Destination,
+    spared: Option<&BTreeSet<Bytes>>,
     plan: &mut Plan,
 ) -> Result<(), Error> {
     destination.check(document.entries.keys())?;
@@ -222,13 +226,17 @@ async fn import(
         writes.push(destination.map(key)?, value.clone(), None)?;
         meter.count(key.len()).await?;
     }
-    let folder = if plan.prunes {
+    let folder = if let Some(spared) = spared {
+        let mapped = spared.iter().filter_map(|key| destination.map(key).ok());
+        writes.spared = Some(mapped.collect());
         prune::folder(document, destination)?
     } else {
         let folder = destination.map(&document.folder());
         folder.unwrap_or_else(|_| to.clone())
     };
-    writes.compare(transport, &folder, plan).await
+    writes.compare(transport, &folder, plan).await?;
+    check_file_prefix(transport, document, destination, plan).await?;
+    check_keys_only(document, plan)
 }
 
 /// What happens to the keys that were copied.
@@ -328,7 +336,11 @@ fn check_keys_only(document: &Document, plan: &mut Plan) -> Result<(), Error> {
     if document.format != Format::Etcd || has_values || plan.changes.is_empty() {
         return Ok(());
     }
-    if let Some(change) = plan.changes.iter().find(|change| change.before.is_some()) {
+    if let Some(change) = plan
+        .changes
+        .iter()
+        .find(|change| change.kind() == Kind::Update)
+    {
         return Err(Error::Invalid(t!(
             "batch.keys_only",
             key = quoted(&change.key)
@@ -386,6 +398,8 @@ struct Writes {
     /// Each key's value, and for a rename the deletion of its source.
     values: Vec<(Bytes, Option<Change>)>,
     bytes: usize,
+    /// If set, the folder's other keys are deleted, except these.
+    spared: Option<BTreeSet<Bytes>>,
 }
 
 impl Writes {
@@ -404,7 +418,7 @@ impl Writes {
     ) -> Result<(), Error> {
         let summary = Summary::read(transport, folder).await?;
         let mut existing = 0;
-        let mut current = if plan.prunes {
+        let mut current = if self.spared.is_some() {
             read::scan(transport, folder).await?.keys
         } else {
             read::lookup(transport, &self.keys).await?.keys
@@ -437,10 +451,12 @@ impl Writes {
             sources.extend(source);
         }
         plan.changes.append(&mut sources);
-        if plan.prunes {
+        if let Some(spared) = self.spared {
             let mut meter = Meter::new(transport, Phase::Planning, Some(current.len()));
             for (key, stored) in current {
-                if stored.is_leased {
+                if spared.contains(&key) {
+                    existing += 1;
+                } else if stored.is_leased {
                     plan.leased += 1;
                 } else {
                     existing += 1;

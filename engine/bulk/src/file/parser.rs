@@ -59,6 +59,17 @@ struct Parser<'a, T> {
 /// # Errors
 /// The file is invalid or too large.
 pub async fn parse(transport: &impl Transport, file: &[u8]) -> Result<Document, Error> {
+    Ok(parse_with_leased(transport, file).await?.0)
+}
+
+/// Like [`parse`], but also returns the keys that were skipped because they had a lease.
+///
+/// # Errors
+/// The file is invalid or too large.
+pub async fn parse_with_leased(
+    transport: &impl Transport,
+    file: &[u8],
+) -> Result<(Document, BTreeSet<Bytes>), Error> {
     check_size(0, file.len())?;
     let text = decode_text(file).map_err(|err| Error::File {
         line: super::reader::line_after(err.valid_text.as_bytes()),
@@ -239,7 +250,7 @@ impl<T: Transport> Parser<'_, T> {
     }
 
     /// Adds the prefix to the keys, and checks them.
-    async fn finish(mut self, format: Format) -> Result<Document, Error> {
+    async fn finish(mut self, format: Format) -> Result<(Document, BTreeSet<Bytes>), Error> {
         let mut entries = BTreeMap::new();
         let mut leased = BTreeSet::new();
         let mut bytes = 0;
@@ -264,11 +275,12 @@ impl<T: Transport> Parser<'_, T> {
                 ));
             }
         }
-        Ok(Document {
+        let document = Document {
             format,
             prefix: self.prefix.into(),
             entries,
             leased: leased.len(),
-        })
+        };
+        Ok((document, leased))
     }
 }

@@ -98,6 +98,47 @@ fn etcd_and_consul_exports_are_recognized() {
 }
 
 #[test]
+fn old_values_can_be_pruned_only_if_they_are_a_whole_folder() {
+    for (key, removed, recorded) in [
+        ("a/x", "a/", "a/"),
+        ("a/b/x", "a/", "a/b/"),
+        ("a/x", "a/x", "a"),
+        ("a/x", "other/", "a"),
+        ("a-/x", "other/", "a"),
+        ("/x", "other/", ""),
+    ] {
+        let key = Bytes::from(key.as_bytes());
+        let stored = Stored {
+            value: Bytes::default(),
+            revision: 1,
+            is_leased: false,
+        };
+        let mut plan = Plan::default();
+        plan.changes = vec![crate::Change::deletion(key.clone(), stored)];
+        plan.baseline.removed.folders = vec![removed.as_bytes().into()];
+        let old = ready(export_old_values(&Offline(usize::MAX), &plan)).unwrap();
+        let document = parsed(old.text).unwrap();
+        assert_eq!(*document.prefix, *recorded.as_bytes());
+        assert_eq!(Vec::from_iter(document.entries.keys()), [&key]);
+        let pruned = crate::prune::folder(&document, &crate::Destination::default());
+        assert_eq!(pruned.is_ok(), removed == "a/");
+    }
+}
+
+#[test]
+fn new_prefix_replaces_a_separator_that_all_keys_share() {
+    for (keys, to, from) in [
+        (r#""/x":"""#, "b/", "a/"),
+        (r#"":x":"""#, "b:", "a:"),
+        (r#""/x":"""#, "b", "a"),
+        (r#""/x":"","-eu/x":"""#, "b/", "a"),
+    ] {
+        let document = parsed(format!(r#"{{"prefix":"a","keys":{{{keys}}}}}"#)).unwrap();
+        assert_eq!(*document.replaced_by(to.as_bytes()), *from.as_bytes());
+    }
+}
+
+#[test]
 fn windows_files_equal_clean_ones() {
     for clean in [OWN, ETCD, CONSUL] {
         for mark in ["", "\u{feff}"] {

@@ -20,6 +20,7 @@ use raftwerk_bulk::{
 use raftwerk_wire::encoding::decode_text;
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -285,8 +286,8 @@ async fn prepare(connection: &Connection<'_>, flags: &ImportFlags) -> Result<Ope
         );
         return Err(Failure::new("bad_file", detail));
     }
-    let document = raftwerk_bulk::parse(connection, &file).await;
-    let document = document.map_err(|err| {
+    let parsed = raftwerk_bulk::parse_with_leased(connection, &file).await;
+    let (document, leased) = parsed.map_err(|err| {
         let mut detail = format!("{name}: {err}");
         if is_other_text(&file) {
             detail += "\nTo store a file of your own as one value, run `raftwerk put KEY - < FILE`";
@@ -294,7 +295,7 @@ async fn prepare(connection: &Connection<'_>, flags: &ImportFlags) -> Result<Ope
         Failure::new("bad_file", detail)
     })?;
     drop(file);
-    operation(document, flags)
+    operation(document, leased, flags)
 }
 
 /// Whether a file is text that does not even begin like an export, such as `.env` or YAML.
@@ -305,7 +306,11 @@ fn is_other_text(file: &[u8]) -> bool {
     })
 }
 
-fn operation(document: Document, flags: &ImportFlags) -> Result<Operation, Failure> {
+fn operation(
+    document: Document,
+    leased: BTreeSet<Bytes>,
+    flags: &ImportFlags,
+) -> Result<Operation, Failure> {
     let bytes = |arg: &OsString| Bytes::from(arg.as_bytes());
     let stripped = flags.strip_prefix.as_ref().map(bytes);
     let (from, to) = match flags.prefix.as_ref().map(bytes) {
@@ -314,7 +319,10 @@ fn operation(document: Document, flags: &ImportFlags) -> Result<Operation, Failu
             let detail = "--prefix \"\" is empty; to remove a prefix, use --strip-prefix alone";
             return Err(Failure::new("usage", detail));
         }
-        Some(to) => (stripped.unwrap_or_else(|| document.prefix.clone()), to),
+        Some(to) if flags.literal_prefix => {
+            (stripped.unwrap_or_else(|| document.prefix.clone()), to)
+        }
+        Some(to) => (stripped.unwrap_or_else(|| document.replaced_by(&to)), to),
         None => (stripped.unwrap_or_default(), Bytes::default()),
     };
     let destination = Destination {
@@ -323,7 +331,7 @@ fn operation(document: Document, flags: &ImportFlags) -> Result<Operation, Failu
         is_literal: flags.literal_prefix,
     };
     Ok(if flags.prune {
-        Operation::ImportAndPrune(document.into(), destination)
+        Operation::ImportAndPrune(document.into(), destination, leased)
     } else {
         Operation::Import(document.into(), destination)
     })

@@ -492,3 +492,20 @@ async fn import_does_not_mistake_unreadable_keys_for_history() {
     assert!(run(cluster, 1, "import f --prefix b/ --user ada:pw").contains("quota"));
     assert!(!run(cluster, 0, "list b/ --user ada:pw").contains("b/0000"));
 }
+
+#[tokio::test]
+async fn prune_keeps_a_key_that_is_written_after_its_preview() {
+    let fixture = Fixture::new(3, &[]);
+    let document = parse(&fixture, numbered(1).as_bytes()).await.unwrap();
+    let prune = Operation::ImportAndPrune(document.into(), Destination::default(), [].into());
+    let preview = plan(&fixture, &prune).await.unwrap();
+    fixture.run(&["put a/0002 new"]);
+    assert_matches!(
+        apply(&fixture, &preview).await.error,
+        Some(Error::Conflict(_))
+    );
+    assert_eq!(
+        run(&fixture.cluster, 0, "list"),
+        "a/0000\tv\na/0001\tv\na/0002\tnew\n"
+    );
+}

@@ -56,6 +56,8 @@ fn folder_matches_the_file_after_one_revision() {
         run(&cluster, 0, "list"),
         "a\town\na/lock\tme\na/new\tn\na/port\t81\na/same\t1\nab/x\tother\n"
     );
+    assert!(run(&cluster, 0, "import f --prune").contains("deleted 0; 3 unchanged"));
+    assert_eq!(revision(), start + 1);
     // The saved file lacks `a/same`.
     assert!(run(&cluster, 1, "import old --prune").contains("--save-old"));
     run(&cluster, 0, "import old");
@@ -93,6 +95,12 @@ fn empty_file_or_doubtful_prefix_deletes_nothing() {
         (r#"{"prefix": "a", "keys": {"/x": "1"}}"#, "", "separator"),
         (r#"{"keys": {"a/x": "1"}}"#, "", "needs a prefix"),
         (consul, "", "needs a prefix"),
+        (
+            r#"{"keys": {"a/x": "1", "ab": "3"}}"#,
+            " --prefix a/",
+            "a/a/x",
+        ),
+        (&consul.replace("a/x", "s/x"), " --prefix a/", "a/s/"),
         (consul, " --prefix a/", "--strip-prefix"),
     ] {
         save(&cluster, file);
@@ -130,11 +138,89 @@ fn pruning_spans_ranges_and_needs_every_permission() {
     assert!(run(&cluster, 1, prune).contains("write permission on \"a/0100\""));
     assert_eq!(as_root("list").lines().count(), 400);
     as_root("access permit app readwrite a/ --prefix");
+    assert!(run(&cluster, 1, prune).contains("no key in range \"r\""));
+    save(&cluster, numbered(151));
     let printed = run(&cluster, 0, prune);
     assert!(
-        printed.contains("deleted 300") && printed.contains("not atomic"),
+        printed.contains("deleted 249") && printed.contains("not atomic"),
         "{printed}"
     );
     assert!(!printed.contains("WARNING"), "{printed}");
-    assert_eq!(as_root("list").lines().count(), 100);
+    assert_eq!(as_root("list").lines().count(), 151);
+}
+
+#[test]
+fn export_of_one_range_does_not_empty_the_others() {
+    let cluster = start(&[
+        "range add r a/m..a/n",
+        "put a/a 1",
+        "put a/m 2",
+        "put a/z 3",
+    ]);
+    let before = run(&cluster, 0, "list");
+    for (range, other) in [("r", "\"main\""), ("main", "\"r\"")] {
+        run(
+            &cluster,
+            0,
+            &format!("export a/ --range {range} --output f"),
+        );
+        run(&cluster, 0, "put a/m2 new");
+        let message = run(&cluster, 1, "import f --prune");
+        assert!(message.contains(other), "{message}");
+        if range == "r" {
+            assert!(run(&cluster, 0, "import f --prune --range r").contains("deleted 1"));
+            assert_eq!(run(&cluster, 0, "list"), before);
+        }
+    }
+    // The owner of a file that has lost a range's last key follows the advice.
+    run(&cluster, 0, "del a/ --prefix --range r");
+    run(&cluster, 0, "put a/y 4");
+    run(&cluster, 0, "import f --prune");
+    assert_eq!(run(&cluster, 0, "list"), "a/a\t1\na/z\t3\n");
+}
+
+#[test]
+fn partial_files_are_moved_but_not_pruned() {
+    let cluster = start(&["put a/db/x 1", "put a/db/same 2", "put a/y 3"]);
+    save(&cluster, json!({"keys": {"a/db/x": "new"}}).to_string());
+    for line in [
+        "backup db.backup --prefix a/db/",
+        "export a/ --from db.backup --output part",
+        "export a/db/ --from db.backup --output whole",
+        "import f --save-old old",
+    ] {
+        run(&cluster, 0, line);
+    }
+    for file in ["part", "old"] {
+        for flags in ["", " --prefix b/", " --strip-prefix a/ --prefix a/"] {
+            let message = run(&cluster, 1, &format!("import {file} --prune{flags}"));
+            assert!(message.contains("one whole folder"), "{message}");
+        }
+        run(&cluster, 0, &format!("import {file} --prefix {file}/"));
+    }
+    run(&cluster, 0, "import whole --prune");
+    assert_eq!(
+        run(&cluster, 0, "list"),
+        "a/db/same\t2\na/db/x\t1\na/y\t3\nold/x\t1\npart/db/same\t2\npart/db/x\t1\n"
+    );
+}
+
+#[test]
+fn etcd_file_keeps_its_leased_and_empty_keys() {
+    let cluster = start(&["put b/x mine", "put b/gone 1"]);
+    // `a/x` has a lease, and `a/y` is empty.
+    save(
+        &cluster,
+        r#"{"kvs": [{"key": "YS94", "lease": 7}, {"key": "YS95"}]}"#,
+    );
+    let printed = run(
+        &cluster,
+        0,
+        "import f --prune --strip-prefix a/ --prefix b/",
+    );
+    assert!(
+        printed.contains("deleted 1; 0 unchanged; skipped 1 key"),
+        "{printed}"
+    );
+    assert_eq!(run(&cluster, 0, "list"), "b/x\tmine\nb/y\t\n");
 }

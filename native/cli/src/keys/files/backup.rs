@@ -3,7 +3,7 @@
 use crate::base::output::{Failure, print_stderr};
 use crate::client::backup_file::BackupFile;
 use crate::client::connection::Connection;
-use raftwerk_bulk::{Export, Found, Stored, escape_key};
+use raftwerk_bulk::{Export, Found, Stored, escape_key, partial_prefix};
 use raftwerk_disk::backup::BackupError;
 use raftwerk_kv::Keys;
 use raftwerk_wire::problem::ErrorKind;
@@ -20,7 +20,9 @@ pub async fn export(
     let file = BackupFile::open(path)?;
     file.warnings().for_each(|warning| print_stderr(&warning));
     let header = &file.preamble.header;
+    let mut recorded = prefix;
     if !prefix.starts_with(header.prefix.as_bytes()) {
+        recorded = partial_prefix(prefix);
         print_stderr(&format!(
             "warning: the backup has only keys with the prefix {:?}",
             header.prefix
@@ -53,7 +55,7 @@ pub async fn export(
             }
         }
     }
-    let export = raftwerk_bulk::export_found(connection, prefix, found).await;
+    let export = raftwerk_bulk::export_found(connection, recorded, found).await;
     export.map_err(|err| connection.failure(&err))
 }
 
