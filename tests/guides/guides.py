@@ -285,17 +285,27 @@ GUIDES = [
         "docs/operate/share.md",
         CLUSTER
         + """echo secret > root.password; raftwerk access init root.password
-        export RAFTWERK_USER=root RAFTWERK_PASSWORD_FILE=root.password""",
+        export RAFTWERK_USER=root RAFTWERK_PASSWORD_FILE=root.password
+        raftwerk access add-role shop; raftwerk access permit shop readwrite shop/ --prefix
+        raftwerk access add-user ada secret; raftwerk access grant ada shop""",
         before={
             "raftwerk top": """eventually 'raftwerk top --json |
                 jq -e ".clients[0].user == \\"search-1\\" and .bytes > 102400"'""",
-            "--save-old": "as_user search-1 watch search/cache/ --prefix & WATCH=$!\n"
+            # The offender keeps trying while the other team writes.
+            "access --json": """refused=$(grep -c limited search.log)
+                as_user shop-1 put shop/open yes
+                eventually '(($(grep -c limited search.log) > refused))'""",
+            'del(.users["search-1"]': "as_user search-1 watch search/idle & WATCH=$!\n"
             + "eventually 'raftwerk top --json | jq -e \"any(.clients[]; .watches > 0)\"'",
-            'del(.users["shop-1"])': "as_user shop-1 get shop/open; as_user shop-2 get shop/open",
+            "--save-old": "eventually '! kill -0 $WATCH'; if wait $WATCH; then false; fi",
+            '["shop-1"] = []': "as_user shop-1 get shop/open; as_user shop-2 get shop/open",
+            # Revoking the roles can be undone.
+            'del(.users["shop-1"])': """if as_user shop-1 get shop/open; then false; fi
+                raftwerk access grant shop-1 shop; as_user shop-1 get shop/open""",
             '"workers": "8"': "eventually 'grep debug loaded.json'",
         },
         # The loop survives the loss of its node, and reloads once per change.
-        check="""if wait $WATCH; then false; fi
+        check="""raftwerk get shop/open --user ada:secret
             if as_user shop-1 get shop/open; then false; fi
             test -z "$(raftwerk list search/)"
             eventually 'grep 8 loaded.json'
