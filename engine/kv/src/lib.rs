@@ -93,7 +93,7 @@ pub use migration::{ChunkCursor, MigrationChunk, MigrationStep};
 pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;
 pub use store::{
-    COMPACTION_STEP, DecodedEntry, Folder, Page, SizeChanges, Store, history_allowance,
+    Branches, COMPACTION_STEP, DecodedEntry, Folder, Page, SizeChanges, Store, history_allowance,
 };
 pub use transaction::{Compare, Operation, OperationResult, Put, Relation, Target, Transaction};
 pub use versions::DeletedKeys;

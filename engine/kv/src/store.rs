@@ -16,7 +16,7 @@ mod work;
 
 pub use compaction::{COMPACTION_STEP, history_allowance};
 pub use read::Page;
-pub use sizes::{Folder, SizeChanges};
+pub use sizes::{Branches, Folder, SizeChanges};
 pub use work::DecodedEntry;
 
 use std::hash::{Hash, Hasher};

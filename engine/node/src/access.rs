@@ -12,6 +12,7 @@ mod limits;
 mod permissions;
 
 pub use file::{Desired, Difference, Item};
+pub use limits::OverfullPrefixes;
 pub use permissions::{Caller, Permission, Permissions, ValidUntil};
 
 use grants::GrantCache;

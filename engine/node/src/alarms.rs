@@ -6,9 +6,10 @@
 //! |---|---|---|
 //! | Alarms, memory | The receiving node ([`check`]) | |
 //! | The quota, without ranges | The receiving node | Raises an alarm, which stays until it is disarmed |
-//! | The quota, with ranges | The group's leader ([`check_at_leader`]) | Concerns only that group |
+//! | The quota, with ranges | The group's leader ([`check_at_leader`]), or the receiving node if the leader runs 0.11.0 | Concerns only that group |
 //! | Byte limits | The group's leader | Concerns only that prefix |
 
+use crate::access::OverfullPrefixes;
 use crate::settings::{Alarm, Settings};
 use raftwerk_kv::{Command, ImportStep, Operation, Request, Store, Transaction};
 use raftwerk_wire::client::Problem;
@@ -23,6 +24,8 @@ pub struct SpaceStatus {
     pub is_above_quota: bool,
     /// The node has reached its memory limit.
     pub is_memory_full: bool,
+    /// The group's leader does not check the quota of a forwarded write.
+    pub leader_skips_quota: bool,
 }
 
 /// Why a write is not proposed.
@@ -35,6 +38,8 @@ pub enum WriteRejection {
         /// This node must raise [`Alarm::NoSpace`], so that the others reject writes too.
         must_raise: bool,
     },
+    /// The write adds data to a full group, in a cluster with ranges. See [`full_group`].
+    GroupFull,
 }
 
 /// Checks an encoded write. Writes that add no data are allowed without space, because they may
@@ -54,50 +59,66 @@ pub fn check(
     }
     let is_above_quota = space.is_above_quota && !has_ranges(settings);
     let is_full = is_raised(Alarm::NoSpace) || is_above_quota || space.is_memory_full;
-    if is_full && Request::decode(request).is_ok_and(|request| adds_data(&request.command)) {
+    let needs_space = || Request::decode(request).is_ok_and(|request| adds_data(&request.command));
+    if is_full && needs_space() {
         let must_raise = is_above_quota && !is_raised(Alarm::NoSpace);
         return Err(WriteRejection::NoSpace { must_raise });
+    }
+    // Otherwise the leader decides, because this node's replica may lag behind a compaction.
+    if space.is_above_quota && space.leader_skips_quota && needs_space() {
+        return Err(WriteRejection::GroupFull);
     }
     Ok(())
 }
 
-/// The error for an encoded write to a group that this node leads, if it must not be proposed.
-/// `store` is the group's, and `quota_bytes` this node's.
-#[must_use]
+/// Checks an encoded write to a group that this node leads. `store` is the group's, and
+/// `quota_bytes` this node's.
+///
+/// # Errors
+///
+/// The write must not be proposed.
 pub fn check_at_leader(
     settings: &Settings,
     group: GroupId,
     store: &Store,
     quota_bytes: Option<u64>,
     request: &[u8],
-) -> Option<Problem> {
+) -> Result<OverfullPrefixes, Box<Problem>> {
     let exceeds = |quota| store.bytes() + request.len() as u64 > quota;
     let is_full = has_ranges(settings) && quota_bytes.is_some_and(exceeds);
     if !is_full && settings.access.byte_limits.is_empty() {
-        return None;
+        return Ok(OverfullPrefixes::new());
     }
-    let Request { session, command } = Request::decode(request).ok()?;
+    let Ok(Request { session, command }) = Request::decode(request) else {
+        return Ok(OverfullPrefixes::new());
+    };
     // The retry of an executed write must get that write's result.
     if let Some(tag) = session
         && store
             .session(tag.session)
             .is_some_and(|session| tag.sequence <= session.last_sequence)
     {
-        return None;
+        return Ok(OverfullPrefixes::new());
     }
     if is_full && adds_data(&command) {
-        let name = settings
-            .ranges
-            .group(group)
-            .map_or(MAIN, |range| &range.name);
-        let message = format!(
-            "{name} has reached --quota-bytes. Nothing was done. Find its largest folders with \
-             `raftwerk top`, delete keys, then run `raftwerk compact --range {name}`"
-        );
-        return Some(Problem::new(ErrorKind::NoSpace, message));
+        return Err(full_group(settings, group).into());
     }
-    let message = settings.access.check_bytes(&command, store).err()?;
-    Some(Problem::new(ErrorKind::OverLimit, message))
+    let checked = settings.access.check_bytes(&command, store);
+    checked.map_err(|message| Problem::new(ErrorKind::OverLimit, message).into())
+}
+
+/// The error for a write to a group that has reached the quota, in a cluster with ranges.
+#[must_use]
+pub fn full_group(settings: &Settings, group: GroupId) -> Problem {
+    let name = settings
+        .ranges
+        .group(group)
+        .map_or(MAIN, |range| &range.name);
+    let message = format!(
+        "{name} has reached --quota-bytes. Nothing was done. Find its largest folders with \
+         `raftwerk top`, delete keys, then run `raftwerk compact --range {name}`"
+    );
+    Problem::new(ErrorKind::NoSpace, message)
 }
 
 fn has_ranges(settings: &Settings) -> bool {
@@ -192,10 +213,7 @@ mod tests {
             keys: Keys::all(),
             previous: false,
         });
-        let has_space = SpaceStatus {
-            is_above_quota: false,
-            is_memory_full: false,
-        };
+        let has_space = SpaceStatus::default();
         let above_quota = SpaceStatus {
             is_above_quota: true,
             ..has_space
@@ -240,7 +258,7 @@ mod tests {
         let at_leader = |settings: &Settings, group, write: &[u8]| {
             check_at_leader(settings, GroupId(group), &Store::new(), Some(1), write)
         };
-        assert!(at_leader(&settings, 0, &put).is_none());
+        assert!(at_leader(&settings, 0, &put).is_ok());
         settings.ranges.ranges.push(KeyRange {
             name: "logs".into(),
             group: GroupId(1),
@@ -248,17 +266,26 @@ mod tests {
         });
         let above_quota = SpaceStatus {
             is_above_quota: true,
-            is_memory_full: false,
+            ..SpaceStatus::default()
         };
         assert_eq!(check(&settings, above_quota, &put), Ok(()));
+        let with_old_leader = SpaceStatus {
+            leader_skips_quota: true,
+            ..above_quota
+        };
+        assert_eq!(
+            check(&settings, with_old_leader, &put),
+            Err(WriteRejection::GroupFull)
+        );
+        assert_eq!(check(&settings, with_old_leader, &delete), Ok(()));
         for (group, name) in [(0, "main "), (1, "logs ")] {
             assert!(
                 at_leader(&settings, group, &put)
-                    .unwrap()
+                    .unwrap_err()
                     .detail
                     .starts_with(name)
             );
-            assert!(at_leader(&settings, group, &delete).is_none());
+            assert!(at_leader(&settings, group, &delete).is_ok());
         }
     }
 
@@ -273,8 +300,8 @@ mod tests {
         settings.access.byte_limits.insert("a/".into(), 0);
         let rejection =
             |sequence| check_at_leader(&settings, GroupId(0), &store, None, &put(sequence));
-        assert!(rejection(1).is_none());
-        assert_eq!(rejection(2).unwrap().error_kind(), ErrorKind::OverLimit);
+        assert!(rejection(1).is_ok());
+        assert_eq!(rejection(2).unwrap_err().error_kind(), ErrorKind::OverLimit);
     }
 
     #[test]

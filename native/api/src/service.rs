@@ -38,7 +38,7 @@ mod settings;
 pub(crate) mod startup;
 mod transaction;
 pub(crate) mod users;
-mod versions;
+pub(crate) mod versions;
 mod watch;
 pub(crate) mod watch_memory;
 mod write;

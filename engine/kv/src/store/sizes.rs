@@ -33,6 +33,16 @@ pub struct SizeChanges<'a> {
     pub deletes: Vec<&'a Keys>,
 }
 
+/// Which branches of a conditional write are measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Branches {
+    /// The one that it would take now. A comparison of an interval is not evaluated, because that
+    /// may take long, so it leaves both.
+    Expected,
+    /// All, because a write in progress may change what a condition finds.
+    All,
+}
+
 impl Store {
     /// The size of the keys and values in an interval.
     pub fn bytes_in(&self, keys: &Keys) -> u64 {
@@ -102,45 +112,60 @@ impl Store {
         found
     }
 
-    /// What a client's command would change if it were applied now. A transaction that compares an
-    /// interval is not evaluated, because that may take long. It gets the growth of both branches.
-    pub fn size_changes<'a>(&self, command: &'a Command) -> SizeChanges<'a> {
-        let mut changes = SizeChanges::default();
+    /// What a client's command would change if it were applied now, for each of its `branches`.
+    /// If a nested transaction leaves both of its branches, it gets the growth of both.
+    pub fn size_changes<'a>(
+        &self,
+        command: &'a Command,
+        branches: Branches,
+    ) -> Vec<SizeChanges<'a>> {
+        let put = |key: &'a Payload, value: &[u8]| SizeChanges {
+            puts: vec![(key, self.growth(key, value))],
+            deletes: Vec::new(),
+        };
         match command {
-            Command::Put { key, value } => changes.puts.push((key, self.growth(key, value))),
+            Command::Put { key, value } => vec![put(key, value)],
             Command::CompareAndSet {
                 key,
                 expect,
                 value: Some(value),
-            } if is_as_expected(self.keys.get(key), expect) => {
-                changes.puts.push((key, self.growth(key, value)));
+            } if branches == Branches::All || is_as_expected(self.keys.get(key), expect) => {
+                vec![put(key, value)]
             }
-            Command::Transaction(transaction) => self.add_size_changes(transaction, &mut changes),
-            _ => {}
+            Command::Transaction(transaction) => self.transaction_changes(transaction, branches),
+            _ => Vec::new(),
         }
-        changes
     }
 
-    fn add_size_changes<'a>(&self, transaction: &'a Transaction, changes: &mut SizeChanges<'a>) {
-        let compares = &transaction.compares;
-        if compares
+    fn transaction_changes<'a>(
+        &self,
+        transaction: &'a Transaction,
+        branches: Branches,
+    ) -> Vec<SizeChanges<'a>> {
+        let Transaction {
+            compares,
+            success,
+            failure,
+        } = transaction;
+        let is_decided = compares
             .iter()
-            .all(|compare| matches!(compare.keys, Keys::One(_)))
-        {
-            let branch = match compares.iter().all(|compare| self.holds(compare)) {
-                true => &transaction.success,
-                false => &transaction.failure,
-            };
-            return self.add_branch(branch, changes);
+            .all(|compare| branches == Branches::Expected && matches!(compare.keys, Keys::One(_)));
+        let measure = |operations: &'a [Operation]| self.branch_changes(operations, branches);
+        if !is_decided {
+            vec![measure(success), measure(failure)]
+        } else if compares.iter().all(|compare| self.holds(compare)) {
+            vec![measure(success)]
+        } else {
+            vec![measure(failure)]
         }
-        let mut possible = SizeChanges::default();
-        self.add_branch(&transaction.success, &mut possible);
-        self.add_branch(&transaction.failure, &mut possible);
-        possible.puts.retain(|(_, growth)| *growth > 0);
-        changes.puts.append(&mut possible.puts);
     }
 
-    fn add_branch<'a>(&self, operations: &'a [Operation], changes: &mut SizeChanges<'a>) {
+    fn branch_changes<'a>(
+        &self,
+        operations: &'a [Operation],
+        branches: Branches,
+    ) -> SizeChanges<'a> {
+        let mut changes = SizeChanges::default();
         for operation in operations {
             match operation {
                 Operation::Range(_) => {}
@@ -150,9 +175,23 @@ impl Store {
                     }
                 }
                 Operation::Delete { keys, .. } => changes.deletes.push(keys),
-                Operation::Transaction(inner) => self.add_size_changes(inner, changes),
+                Operation::Transaction(inner) => {
+                    match &mut self.transaction_changes(inner, branches)[..] {
+                        [only] => {
+                            changes.puts.append(&mut only.puts);
+                            changes.deletes.append(&mut only.deletes);
+                        }
+                        both => {
+                            let puts = both.iter().flat_map(|branch| &branch.puts);
+                            changes
+                                .puts
+                                .extend(puts.map(|&(key, growth)| (key, growth.max(0))));
+                        }
+                    }
+                }
             }
         }
+        changes
     }
 
     fn growth(&self, key: &[u8], value: &[u8]) -> i64 {

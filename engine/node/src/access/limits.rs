@@ -1,49 +1,88 @@
 //! Decides whether a write exceeds the byte limit of a prefix, or a watch the limit of a role.
 
 use super::Access;
-use raftwerk_kv::{Command, Keys, Store};
+use raftwerk_kv::{Branches, Command, Keys, SizeChanges, Store};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+/// The prefixes above their limits in which a write puts keys.
+///
+/// The value is true if the write pays for a larger key with another key, as a rename does. Every
+/// concurrent write would see that other key too, and could spend or restore it. So no further put
+/// may be proposed in that prefix until this write has been applied.
+pub type OverfullPrefixes = BTreeMap<String, bool>;
+
 impl Access {
     /// Checks a command against the byte limits, by the current keys of `store`. A command that
     /// does not grow a prefix passes, even if the prefix is above its limit.
     ///
+    /// Concurrent writes can take a prefix above its limit, and must not repeat that. From then on,
+    /// every branch of a write is checked, and some must wait: see [`OverfullPrefixes`].
+    ///
     /// # Errors
     /// The message for the client.
-    pub fn check_bytes(&self, command: &Command, store: &Store) -> Result<(), String> {
-        let changes = store.size_changes(command);
-        let mut growths = BTreeMap::<&str, i64>::new();
-        for (key, growth) in changes.puts {
+    pub fn check_bytes(
+        &self,
+        command: &Command,
+        store: &Store,
+    ) -> Result<OverfullPrefixes, String> {
+        let mut overfull = OverfullPrefixes::new();
+        let mut may_exceed = false;
+        for changes in store.size_changes(command, Branches::All) {
+            for size in self.prefix_sizes(&changes, store) {
+                if size.before > size.limit {
+                    size.check()?;
+                    *overfull.entry(size.prefix.to_string()).or_default() |= size.has_larger_key;
+                }
+                may_exceed |= size.is_rejected();
+            }
+        }
+        if may_exceed {
+            for changes in store.size_changes(command, Branches::Expected) {
+                self.prefix_sizes(&changes, store)
+                    .try_for_each(|size| size.check())?;
+            }
+        }
+        Ok(overfull)
+    }
+
+    /// The limited prefixes in which one branch of a write puts keys.
+    fn prefix_sizes<'a>(
+        &'a self,
+        changes: &'a SizeChanges,
+        store: &'a Store,
+    ) -> impl Iterator<Item = PrefixSize<'a>> {
+        let mut growths = BTreeMap::<&str, (i64, bool)>::new();
+        for &(key, growth) in &changes.puts {
             for prefix in self.limited_prefixes(key) {
-                *growths.entry(prefix).or_default() += growth;
+                let (sum, has_larger_key) = growths.entry(prefix).or_default();
+                *sum += growth;
+                *has_larger_key |= growth > 0;
             }
         }
-        for (prefix, growth) in growths {
-            let keys = Keys::prefix(prefix.as_bytes());
-            let limit = self.byte_limits[prefix];
-            let before = store.bytes_in(&keys);
-            let is_allowed = |after| after <= limit.max(before);
-            let after_puts = before.saturating_add_signed(growth);
-            if is_allowed(after_puts) {
-                continue;
-            }
-            let deleted = changes
-                .deletes
-                .iter()
-                .filter_map(|deleted| deleted.overlap(&keys));
-            let after = after_puts.saturating_sub(store.bytes_in_any(deleted));
-            if !is_allowed(after) {
-                return Err(format!(
-                    "the prefix {prefix:?} is limited to {limit} bytes, and this write would take \
-                     it to {after}. Nothing was done; delete keys, or ask an administrator to raise \
-                     the limit"
-                ));
-            }
-        }
-        Ok(())
+        growths
+            .into_iter()
+            .map(move |(prefix, (growth, has_larger_key))| {
+                let keys = Keys::prefix(prefix.as_bytes());
+                let before = store.bytes_in(&keys);
+                let mut size = PrefixSize {
+                    prefix,
+                    limit: self.byte_limits[prefix],
+                    before,
+                    after: before.saturating_add_signed(growth),
+                    has_larger_key,
+                };
+                if size.is_rejected() {
+                    let deleted = changes
+                        .deletes
+                        .iter()
+                        .filter_map(|deleted| deleted.overlap(&keys));
+                    size.after = size.after.saturating_sub(store.bytes_in_any(deleted));
+                }
+                size
+            })
     }
 
     /// The prefixes of a key that have a byte limit. It visits no unrelated limits but the nearest.
@@ -86,6 +125,39 @@ impl Access {
              sets. Close a watch, or ask an administrator to raise the limit"
         );
         Some(Problem::new(ErrorKind::OverLimit, message))
+    }
+}
+
+/// The bytes under a limited prefix, before and after one branch of a write.
+struct PrefixSize<'a> {
+    prefix: &'a str,
+    limit: u64,
+    before: u64,
+    /// Deletes are subtracted only if the write needs them to pass.
+    after: u64,
+    /// The branch adds a key, or makes one larger.
+    has_larger_key: bool,
+}
+
+impl PrefixSize<'_> {
+    fn is_rejected(&self) -> bool {
+        self.after > self.limit.max(self.before)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if !self.is_rejected() {
+            return Ok(());
+        }
+        let PrefixSize {
+            prefix,
+            limit,
+            after,
+            ..
+        } = self;
+        Err(format!(
+            "the prefix {prefix:?} is limited to {limit} bytes, and this write would take it to \
+             {after}. Nothing was done; delete keys, or ask an administrator to raise the limit"
+        ))
     }
 }
 
@@ -135,7 +207,7 @@ mod tests {
         let access = limited(&[("a/", 20)]);
         assert_eq!(
             access.check_bytes(&Command::put("a/2", "0123"), &store()),
-            Ok(())
+            Ok(OverfullPrefixes::new())
         );
         let message = access
             .check_bytes(&Command::put("a/2", "01234"), &store())
@@ -148,7 +220,6 @@ mod tests {
 
     #[test]
     fn full_prefix_rejects_only_growth() {
-        let access = limited(&[("a/", 5)]);
         let put = |key: &str, value: &str| Operation::Put(Put::new(key, value));
         let delete = || Operation::Delete {
             keys: Keys::prefix(b"a"),
@@ -168,7 +239,18 @@ mod tests {
                 run(vec![delete(), delete(), put("a/2", "0123456789+")]),
                 false,
             ),
-            (if_exists(key(), Vec::new(), vec![put("a/2", "")]), true),
+            (
+                if_exists(
+                    Keys::all(),
+                    vec![delete(), put("a/2", "")],
+                    vec![put("a/1", ""), put("a/3", "")],
+                ),
+                true,
+            ),
+            (
+                if_exists(Keys::all(), vec![delete()], vec![put("a/2", "")]),
+                false,
+            ),
             (
                 if_exists(Keys::all(), Vec::new(), vec![put("a/2", "")]),
                 false,
@@ -178,8 +260,36 @@ mod tests {
                 true,
             ),
         ] {
-            let result = access.check_bytes(&command, &store());
-            assert_eq!(result.is_ok(), is_allowed, "{command:?}");
+            for limit in [5, 13] {
+                let result = limited(&[("a/", limit)]).check_bytes(&command, &store());
+                assert_eq!(result.is_ok(), is_allowed, "{limit}: {command:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn branch_that_is_not_taken_counts_only_above_the_limit() {
+        let put = vec![Operation::Put(Put::new("a/2", ""))];
+        let command = if_exists(Keys::One(b"a/1"[..].into()), Vec::new(), put);
+        let nested = if_exists(
+            Keys::all(),
+            match &command {
+                Command::Transaction(inner) => vec![Operation::Transaction(inner.clone())],
+                _ => unreachable!(),
+            },
+            Vec::new(),
+        );
+        for command in [command, nested] {
+            assert!(
+                limited(&[("a/", 13)])
+                    .check_bytes(&command, &store())
+                    .is_ok()
+            );
+            assert!(
+                limited(&[("a/", 12)])
+                    .check_bytes(&command, &store())
+                    .is_err()
+            );
         }
     }
 

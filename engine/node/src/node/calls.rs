@@ -12,6 +12,7 @@ use super::{
     AttemptError, AttemptId, AttemptResult, Call, Caller, Environment, LocalReplicaPolicy, Node,
     Output, Recipient,
 };
+use crate::access::OverfullPrefixes;
 use crate::alarms::check_at_leader;
 use crate::forward::{
     AttemptOutcome, DEPOSED_LEADER_GRACE, Effect, Executor, Leadership, RequestError, Retry,
@@ -433,12 +434,8 @@ impl<C: Caller> Node<C> {
                 );
             }
         }
-        if let Some(problem) = self.space_rejection(id, &call) {
-            return self.fail(
-                id,
-                AttemptOutcome::Rejected,
-                AttemptError::Reported(problem),
-            );
+        if let Some(error) = self.space_rejection(id, &call) {
+            return self.fail(id, AttemptOutcome::Rejected, error);
         }
         let request = match call.guard {
             Some(guard) => ReplicaRequest::Guarded(guard, Box::new(call.request)),
@@ -459,21 +456,32 @@ impl<C: Caller> Node<C> {
     }
 
     /// The error for a client's write that exceeds a limit of the group, if this node leads it.
-    fn space_rejection(&self, id: AttemptId, call: &Call) -> Option<Problem> {
+    fn space_rejection(&mut self, id: AttemptId, call: &Call) -> Option<AttemptError> {
         let ReplicaRequest::Write(entry) = call.request.unguarded() else {
             return None;
         };
         let replica = self.running(call.group)?;
         let settings = self[super::MAIN].settings()?;
-        let problem = check_at_leader(
+        let checked = check_at_leader(
             settings,
             call.group,
             replica.store(),
             call.quota_bytes,
             entry,
-        )?;
-        let is_leader = replica.raft().view().role() == Role::Leader;
-        (is_leader && self.caller(id).is_some()).then_some(problem)
+        );
+        if checked.as_ref().is_ok_and(OverfullPrefixes::is_empty)
+            || replica.raft().view().role() != Role::Leader
+            || self.caller(id).is_none()
+        {
+            return None;
+        }
+        // A write that has to wait backs off, as it does while the log is full.
+        let overloaded = Reply::Write(WriteOutcome::Rejected(Refusal::Overloaded));
+        match checked {
+            Ok(prefixes) => (!self.calls.enter_prefixes(id, call.group, prefixes))
+                .then_some(AttemptError::Replied(overloaded)),
+            Err(problem) => Some(AttemptError::Reported(*problem)),
+        }
     }
 
     /// The node to send a call to: the leader, or for [`Executor::Any`], the best reachable

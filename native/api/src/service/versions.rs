@@ -5,8 +5,9 @@ use super::groups::GroupRouter;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 
-/// The only release without limits that can be a member.
-const WITHOUT_LIMITS: &str = "0.11.0";
+/// The only release without limits that can be a member. As a leader, it does not check the quota of
+/// a forwarded write either.
+pub const WITHOUT_LIMITS: &str = "0.11.0";
 
 /// A member that is down counts with its last version, so that one failure does not prevent a limit.
 ///

@@ -1,5 +1,6 @@
 //! The calls in progress, with their states and timers.
 
+use crate::access::OverfullPrefixes;
 use crate::forward::{AttemptOutcome, Executor, FORWARDED_QUEUE_WAIT, Retry};
 use crate::node::rerouting::Rerouted;
 use crate::node::tasks::TaskId;
@@ -44,6 +45,8 @@ pub(in crate::node) struct Calls<C> {
     last_id: u64,
     /// When the latest backoff ends.
     last_backoff: Time,
+    /// The attempt that has a prefix to itself while it is open. See [`OverfullPrefixes`].
+    prefix_holders: BTreeMap<(GroupId, String), AttemptId>,
     pub throttle: Throttle,
     /// Some group has a new leader, about which its calls have yet to be told.
     pub has_new_leaders: bool,
@@ -58,6 +61,7 @@ impl<C> Default for Calls<C> {
             ready: VecDeque::new(),
             last_id: 0,
             last_backoff: Time(0),
+            prefix_holders: BTreeMap::new(),
             throttle: Throttle::default(),
             has_new_leaders: false,
         }
@@ -137,6 +141,28 @@ impl<C: Caller> Calls<C> {
         open.deadline = self.last_backoff.min(open.queue_until);
         let id = self.next_id();
         self.insert(id, open);
+    }
+
+    /// Whether an attempt may write to these prefixes now. If so, it holds those that it needs alone.
+    pub(super) fn enter_prefixes(
+        &mut self,
+        id: AttemptId,
+        group: GroupId,
+        prefixes: OverfullPrefixes,
+    ) -> bool {
+        let holders = &mut self.prefix_holders;
+        holders.retain(|_, holder| self.open.contains_key(holder));
+        if prefixes
+            .keys()
+            .any(|prefix| holders.contains_key(&(group, prefix.clone())))
+        {
+            return false;
+        }
+        let held = prefixes
+            .into_iter()
+            .filter(|(_, is_exclusive)| *is_exclusive);
+        holders.extend(held.map(|(prefix, _)| ((group, prefix), id)));
+        true
     }
 
     pub(super) fn insert(&mut self, id: AttemptId, open: Box<OpenCall<C>>) {

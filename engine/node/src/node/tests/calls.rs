@@ -242,3 +242,56 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
         );
     }
 }
+
+/// Both writes of each pair would pass by the applied store, and together they would grow `q/`.
+#[test]
+fn concurrent_writes_do_not_grow_a_prefix_above_its_limit() {
+    use raftwerk_kv::{Keys, Operation, Put, Transaction};
+    let rename = |from: &str, to: &str| {
+        let delete = Operation::Delete {
+            keys: Keys::One(from.as_bytes().into()),
+            previous: false,
+        };
+        Command::Transaction(Transaction {
+            compares: Vec::new(),
+            success: vec![delete, Operation::Put(Put::new(to, "v"))],
+            failure: Vec::new(),
+        })
+    };
+    let mut cluster = Cluster::new();
+    let leader = cluster.leader();
+    for key in ["q/1", "q/2"] {
+        cluster.start_write(leader, MAIN, Command::put(key, "v"));
+        cluster.next_result().unwrap();
+    }
+    let mut settings = crate::settings::Settings::default();
+    settings.access.byte_limits.insert("q/".into(), 0);
+    cluster.start_write(leader, MAIN, settings.to_command());
+    cluster.next_result().unwrap();
+    for (pair, second_passes) in [
+        ([rename("q/1", "q/3"), rename("q/1", "q/4")], false),
+        ([rename("q/3", "q/5"), Command::put("q/3", "v")], false),
+        ([rename("q/5", "q/6"), rename("q/2", "q/7")], true),
+    ] {
+        for command in pair {
+            let request =
+                ReplicaRequest::Write(raftwerk_kv::Request::from(command).encode().into());
+            cluster.call(
+                leader,
+                Call {
+                    request,
+                    queue_for: Span::millis(1_000),
+                    ..put()
+                },
+            );
+        }
+        assert!(cluster.next_result().is_ok());
+        match cluster.next_result() {
+            Err(AttemptError::Reported(problem)) if !second_passes => {
+                assert_eq!(problem.kind, "over_limit")
+            }
+            result => assert!(second_passes && result.is_ok(), "{result:?}"),
+        }
+        assert_eq!(cluster.nodes[leader][MAIN].store().folder(b"q/").bytes, 8);
+    }
+}

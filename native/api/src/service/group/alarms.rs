@@ -1,6 +1,7 @@
 //! Checks the writes of every API by the rules of [`raftwerk_node::alarms`].
 
 use super::GroupHandle;
+use crate::service::versions::WITHOUT_LIMITS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::alarms::{self, SpaceStatus, WriteRejection};
@@ -35,14 +36,25 @@ impl GroupHandle {
                 .map_or(0, |replica| replica.inbox.progress().bytes())
         };
         let exceeds = |quota| used() + request.len() as u64 > quota;
+        let is_above_quota = self.node.quota_bytes.is_some_and(exceeds);
+        let has_old_leader = || {
+            let leader = self.leader.borrow().leader;
+            let version = leader.and_then(|id| self.node.peers.levels.version_of(id));
+            version.is_some_and(|version| version == WITHOUT_LIMITS)
+        };
         let space = SpaceStatus {
-            is_above_quota: self.node.quota_bytes.is_some_and(exceeds),
+            is_above_quota,
+            leader_skips_quota: is_above_quota && has_old_leader(),
             is_memory_full: self.node.is_memory_full(),
         };
         let must_raise = match alarms::check(&self.node.settings(), space, request) {
             Ok(()) => return Ok(()),
             Err(WriteRejection::Corrupt) => return Err(ApiError::new(ErrorKind::Corrupt, CORRUPT)),
             Err(WriteRejection::NoSpace { must_raise }) => must_raise,
+            Err(WriteRejection::GroupFull) => {
+                let problem = alarms::full_group(&self.node.settings(), self.number());
+                return Err(Limit::Space.reject(ApiError::from_problem(problem)));
+            }
         };
         if must_raise {
             // If this fails, the next write tries again. Boxed to keep the future of a write small.
