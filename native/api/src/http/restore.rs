@@ -18,6 +18,7 @@ use crate::service::errors::rejected;
 use crate::service::group::{GroupHandle, RequestContext, Served};
 use crate::service::groups::{GroupRouter, Scope};
 use crate::service::ranges::Ranges;
+use crate::service::versions::check_members_keep_limits;
 use crate::service::{Context, CopyStore, Internal, Operation};
 use axum::body::Body;
 use axum::extract::State;
@@ -140,6 +141,9 @@ impl Operation for Import<'_> {
         // users.
         match (&group.range, step) {
             (None, ImportStep::Begin) => {
+                if let Some(users) = users_of(preamble).map_err(bad_chunk)? {
+                    check_limits_are_kept(groups, &users).await?;
+                }
                 ranges::prepare(groups, self.placement, &preamble.header.ranges).await?
             }
             (Some(_), ImportStep::Begin) => {
@@ -147,7 +151,7 @@ impl Operation for Import<'_> {
             }
             (None, ImportStep::Finish { .. }) => {
                 if let Some(users) = users_of(preamble).map_err(bad_chunk)? {
-                    adopt_users(group, origin.caller, users, &entry).await?;
+                    adopt_users(groups, origin.caller, users, &entry).await?;
                     groups.announce_authentication().await;
                     // With the backup's users active, the caller's credentials may no longer be
                     // valid.
@@ -260,15 +264,24 @@ fn bad_chunk(cause: impl Display) -> ApiError {
     ApiError::new(ErrorKind::BadBackup, message)
 }
 
+/// Fails if the backup has limits, and a member may drop them.
+async fn check_limits_are_kept(groups: &GroupRouter, users: &Access) -> Result<(), ApiError> {
+    if users.byte_limits.is_empty() && users.watch_limits.is_empty() {
+        return Ok(());
+    }
+    check_members_keep_limits(groups).await
+}
+
 /// Activates the backup's users just before `finish`, the encoded last step, makes the keys
-/// visible. The keys are thus never unprotected. If that would disable authentication, the cluster
-/// keeps its current users instead, and takes only the byte limits.
+/// visible. The keys are thus never unprotected. If the backup has no users or roles, or would
+/// disable authentication, the cluster keeps its own instead, and takes only the byte limits.
 async fn adopt_users(
-    main: &GroupHandle,
+    groups: &GroupRouter,
     caller: &Caller,
     mut users: Access,
     finish: &[u8],
 ) -> Result<(), ApiError> {
+    let main = &groups.main;
     // Dry-run `finish` on a copy of the store, so that the users change only if it will succeed.
     let mut trial = main.linearizable_store().await?;
     match trial.apply(trial.applied() + 1, /* timestamp */ 0, finish) {
@@ -280,11 +293,14 @@ async fn adopt_users(
         Stored::Rejected(error) => return Err(rejected(error)),
         _ => return Err(problems::unexpected_result()),
     }
+    // `begin` need not include the users.
+    check_limits_are_kept(groups, &users).await?;
+    let has_users = !users.users.is_empty() || !users.roles.is_empty();
     // A backup omits the secret that signs tokens.
     users.secret = random_secret();
     main.change_settings(|settings| {
         settings.access.permissions(caller)?.root()?;
-        if users.enabled || !settings.access.enabled {
+        if has_users && (users.enabled || !settings.access.enabled) {
             settings.access = users.clone();
         } else {
             settings
