@@ -388,6 +388,7 @@ impl EtcdCall {
         watch: Watch,
         from_now: bool,
         stream_bytes: u64,
+        is_reopened: bool,
     ) -> Result<(u64, Result<Subscription, Compacted>), Status> {
         watch.keys.validate().map_err(errors::invalid)?;
         // The watch opens on the local replica as it is, but permissions must be up to date.
@@ -401,6 +402,7 @@ impl EtcdCall {
                 from_now,
                 range_check,
                 stream_bytes,
+                is_reopened,
                 address: self.address(),
             })
             .await?;

@@ -53,6 +53,8 @@ limits! {
         "Reuse tokens, and look for a client with a wrong password";
     Origin "origin": "did not allow a request from a page of another origin",
         "If the page is yours, add its URL to the node's --console-urls and use the /v1/ API, or serve both through one proxy";
+    PrefixBytes "prefix_bytes": "rejected a write at the byte limit of a prefix",
+        "Delete keys or raise the limit. `raftwerk top` shows the largest folders";
     RequestMemory "request_memory": "rejected a request, because the memory for request bodies is in use",
         "Send fewer large requests at a time";
     RequestSize "request_size": "rejected a request that is too large",
@@ -71,6 +73,8 @@ limits! {
         "Look for a stuck client. If the node is short of memory or connections, reduce its load";
     Space "space": "rejected a write for lack of space",
         "Run `raftwerk status` to see whether the quota, memory or a disk is full";
+    UserWatches "user_watches": "rejected a watch or a waiting lock call at the watch limit of a role",
+        "Close watches or raise the limit. `raftwerk top` shows each user's watches";
     WatchConnections "watch_connections": "rejected a watch, because too many connections carry watches",
         "Share connections between watches, raise the open file limit (ulimit -n, LimitNOFILE), or add memory";
     Watches "watches": "rejected a watch, because too many are open",

@@ -10,6 +10,7 @@ use super::proto::v3electionpb::{
 use super::proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use super::{EtcdCall, kv, pb, responses};
 use crate::service::WatchError;
+use crate::service::clients::WatchEntry;
 use crate::service::watch_memory::STREAM_BYTES;
 use bytes::Bytes;
 use futures_util::{Stream, stream};
@@ -104,7 +105,7 @@ pub fn observe(
     // Candidates queue as keys, and the first key is the leader. `watched` holds the keys to watch
     // next, and the revision after which to watch them: the leader's key, or the whole queue while
     // it is empty. `watched` is `None` until the queue has been read once.
-    stream::try_unfold(None, move |mut watched: Option<(Keys, u64)>| {
+    stream::try_unfold((None, None), move |(mut watched, mut entry)| {
         let call = call.clone();
         let first_in_queue = first_in_queue.clone();
         async move {
@@ -113,7 +114,8 @@ pub fn observe(
                 // so it can be reported directly. After a delete or a compaction, read the queue
                 // again.
                 if let Some((keys, after)) = watched
-                    && let Some(Change::Put(item)) = next_change(&call, keys, after).await?
+                    && let Some(Change::Put(item)) =
+                        next_change(&call, keys, after, &mut entry).await?
                 {
                     break (item.mod_revision, item);
                 }
@@ -126,7 +128,10 @@ pub fn observe(
                 }
             };
             let watched = Some((Keys::One(leader.key.clone()), revision));
-            Ok(Some((leader_response(&call, revision, leader), watched)))
+            Ok(Some((
+                leader_response(&call, revision, leader),
+                (watched, entry),
+            )))
         }
     })
 }
@@ -159,18 +164,28 @@ async fn transact(call: &EtcdCall, command: Command) -> Result<pb::TxnResponse, 
 }
 
 /// Waits for the first change after a revision. Returns `None` if that revision is compacted.
-async fn next_change(call: &EtcdCall, keys: Keys, after: u64) -> Result<Option<Change>, Status> {
+/// `entry` keeps the observer's place in its user's watch limit from one call to the next.
+async fn next_change(
+    call: &EtcdCall,
+    keys: Keys,
+    after: u64,
+    entry: &mut Option<WatchEntry>,
+) -> Result<Option<Change>, Status> {
     let (_, Ok(mut subscription)) = call
         .watch(
             Watch::new(keys, after),
             /* from_now */ false,
             STREAM_BYTES,
+            /* is_reopened */ entry.is_some(),
         )
         .await?
     else {
         return Ok(None);
     };
-    match subscription.next().await {
+    *entry = None;
+    let next = subscription.next().await;
+    *entry = Some(subscription.into_entry());
+    match next {
         // An update has at least one event.
         Ok(mut update) => Ok(Some(update.events.swap_remove(0).change)),
         Err(WatchError::Compacted(_)) => Ok(None),

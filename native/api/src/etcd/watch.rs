@@ -319,14 +319,27 @@ impl WatchStream {
         } else {
             0
         };
-        let mut opened = self.call.watch(watch.clone(), from_now, stream_bytes).await;
+        let mut opened = self
+            .call
+            .watch(
+                watch.clone(),
+                from_now,
+                stream_bytes,
+                /* is_reopened */ false,
+            )
+            .await;
         // If automatic compaction has discarded the start revision, try to start after the
         // compaction, which is possible if no event is lost.
         let is_compacted = matches!(opened, Ok((_, Err(Compacted { .. }))));
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
             opened = self
                 .call
-                .watch(watch, /* from_now */ false, stream_bytes)
+                .watch(
+                    watch,
+                    /* from_now */ false,
+                    stream_bytes,
+                    /* is_reopened */ false,
+                )
                 .await;
         }
         let (revision, subscription) = match opened {

@@ -2,6 +2,7 @@
 
 use super::call::HttpCall;
 use super::response::HttpResult;
+use super::watch::HEADER_REOPENED;
 use crate::limits::FORWARD_TIMEOUT;
 use crate::problems;
 use crate::service::group::{GroupHandle, check_proxied_size};
@@ -45,7 +46,13 @@ async fn get_at(group: &GroupHandle, node: NodeId, call: &HttpCall) -> Option<Ht
 fn proxy_headers(group: &GroupHandle, call: &HttpCall) -> HeaderMap {
     let token = group.proxy_token(&call.caller);
     let mut headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
-    for name in [HEADER_LAST_EVENT, HEADER_RANGE, HEADER_ROUTED, "accept"] {
+    for name in [
+        HEADER_LAST_EVENT,
+        HEADER_RANGE,
+        HEADER_ROUTED,
+        HEADER_REOPENED,
+        "accept",
+    ] {
         if let Some(value) = call.headers.get(name) {
             headers.insert(name, value.clone());
         }

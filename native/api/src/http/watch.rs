@@ -30,6 +30,10 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
 
+/// Marks a group's watch that a node opens again for a client's open stream. A client cannot send
+/// it, because unknown `Raftwerk-` headers are rejected.
+pub const HEADER_REOPENED: &str = "raftwerk-reopened";
+
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
 pub async fn watch(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
     serve(&groups, &HttpCall::read(request, JSON_BODY_BYTES).await?).await
@@ -173,6 +177,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         range_check,
         stream_bytes: STREAM_BYTES,
         address: call.address(),
+        is_reopened: call.headers.contains_key(HEADER_REOPENED),
     };
     let (subscription, served) = subscribe
         .execute(&Context {

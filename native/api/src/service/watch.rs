@@ -34,6 +34,8 @@ pub struct Subscribe {
     pub stream_bytes: u64,
     /// The client's address, under which the watch is counted if it has no user.
     pub address: Option<IpAddr>,
+    /// It continues a watch that is open for the client, so no watch limit applies.
+    pub is_reopened: bool,
 }
 
 impl Operation for Subscribe {
@@ -83,10 +85,12 @@ impl Operation for Subscribe {
         };
         let caller = cx.origin.caller;
         let access = &group.node.settings().access;
-        let entry = group
-            .node
-            .clients
-            .add_watch(access, caller, self.address, &watcher)?;
+        let limits = (!self.is_reopened).then_some(access);
+        let entry =
+            group
+                .node
+                .clients
+                .add_watch(limits, caller, self.address, keys, watcher.waker())?;
         // Only from now on does a change of permissions wake the watch.
         check_may_watch(group, caller, range_check, keys)?;
         Ok(served.with(Ok(Subscription {
@@ -97,7 +101,7 @@ impl Operation for Subscribe {
             permission_path: self.permission_path,
             unchecked: None,
             _memory: memory,
-            _entry: entry,
+            entry,
         })))
     }
 }
@@ -133,7 +137,7 @@ pub struct Subscription {
     /// An update that was read, and waits for its permission check.
     unchecked: Option<Update>,
     _memory: WatchReservation,
-    _entry: WatchEntry,
+    entry: WatchEntry,
 }
 
 /// The events for one response.
@@ -150,6 +154,11 @@ pub struct EventBatch<T> {
 }
 
 impl Subscription {
+    /// Ends the watch, but keeps it counted for its user.
+    pub fn into_entry(self) -> WatchEntry {
+        self.entry
+    }
+
     /// The next update, or `None` if the watch has caught up.
     pub async fn try_next(&mut self) -> Result<Option<Update>, WatchError> {
         if self.unchecked.is_none() {

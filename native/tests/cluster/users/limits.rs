@@ -3,12 +3,20 @@
 use super::{ADA, ANONYMOUS, ROOT, enable_auth, send_as, send_ok, three_nodes};
 use crate::common::grpc::{pb, response, watch_key_request};
 use crate::common::{Client, Cluster, problem, wait_for, wait_until};
+use futures_util::future::join_all;
 use raftwerk_api::etcd::proto::v3electionpb::{LeaderRequest, LeaderResponse};
+use raftwerk_api::etcd::proto::v3lockpb::LockRequest;
 use raftwerk_net::client::channel::Responses;
 use serde_json::{Value, json};
 
 async fn change(cluster: &Cluster, node: u64, change: Value) {
     send_ok(cluster, node, ROOT, &format!("POST /v1/access {change}")).await;
+}
+
+/// The count of all nodes in this process.
+fn rejections(limit: &str) -> u64 {
+    let mut counts = raftwerk_net::rejections::counts();
+    counts.find(|(label, _)| *label == limit).unwrap().1
 }
 
 async fn etcd_client(cluster: &Cluster, node: u64, user: &str) -> Client {
@@ -67,6 +75,7 @@ async fn byte_limit_stops_only_growth_through_every_api_and_after_a_restart() {
         }
     }
     assert_eq!(cluster.metric(leader, "alarms").await, 0);
+    assert!(rejections("prefix_bytes") >= 12);
 
     for node in nodes {
         cluster.stop(node).await;
@@ -103,6 +112,7 @@ async fn byte_limit_is_restored_from_a_backup_without_users() {
     let backup = source.client(1).get("/v1/backup").await.body;
     for has_users in [false, true] {
         let target = Cluster::started(1).await;
+        change(&target, 1, json!({"do": "add_role", "role": "kept"})).await;
         if has_users {
             enable_auth(&target, 1).await;
         }
@@ -117,6 +127,8 @@ async fn byte_limit_is_restored_from_a_backup_without_users() {
             problem(&root.put("/v1/kv/a/1", "").await).kind,
             "over_limit"
         );
+        let list = send_ok(&target, 1, ROOT, "GET /v1/access").await;
+        assert_eq!(list["roles"]["kept"], json!([]));
     }
 }
 
@@ -148,6 +160,14 @@ async fn watch_limit_counts_all_apis_per_user_and_node() {
         .err()
         .unwrap();
     assert_eq!(problem(&refused).kind, "over_limit");
+    assert!(rejections("user_watches") >= 2);
+    let reopened = [("authorization", ADA), ("raftwerk-reopened", "1")];
+    let refused = cluster
+        .client(follower)
+        .with_headers(&reopened)
+        .try_watch("key=a/1")
+        .await;
+    assert_eq!(refused.unwrap().err().unwrap().status, 400);
     let _at_another_node = http(leader).watch("key=a/1").await;
     let root = etcd_client(&cluster, follower, "root").await;
     assert!(!etcd_watch(&root, "a/1").await.1.canceled);
@@ -208,4 +228,133 @@ async fn idle_watches_end_with_their_permission_and_others_continue() {
             .len(),
         1
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn observer_outlives_a_lower_limit_which_holds_after_a_restart() {
+    let mut cluster = Cluster::started(1).await;
+    enable_auth(&cluster, 1).await;
+    send_ok(&cluster, 1, ROOT, "PUT /v1/kv/a/vote/1").await;
+    let ada = etcd_client(&cluster, 1, "ada").await;
+    let election = LeaderRequest {
+        name: "a/vote".into(),
+    };
+    let mut observer = ada.grpc("v3electionpb.Election/Observe", election).await;
+    response::<LeaderResponse>(&mut observer).await;
+    wait_for("the observer is counted", async || {
+        watches_of_ada(&cluster).await == 1
+    })
+    .await;
+    change(
+        &cluster,
+        1,
+        json!({"do": "limit_watches", "role": "a", "watches": 0}),
+    )
+    .await;
+    for value in ["1", "2", "3"] {
+        send_ok(&cluster, 1, ROOT, &format!("PUT /v1/kv/a/vote/1 {value}")).await;
+        let leader = response::<LeaderResponse>(&mut observer).await;
+        assert_eq!(leader.kv.unwrap().value, value.as_bytes());
+    }
+    drop(observer);
+
+    cluster.stop(1).await;
+    cluster.start_with(cluster.options(1));
+    cluster.leader().await;
+    let refused = send_as(&cluster, 1, ADA, "GET /v1/watch?key=a/1&follow=false").await;
+    assert_eq!(problem(&refused).kind, "over_limit");
+}
+
+async fn watches_of_ada(cluster: &Cluster) -> u64 {
+    let top = send_ok(cluster, 1, ROOT, "GET /v1/top").await;
+    let mut clients = top["clients"].as_array().unwrap().iter();
+    let ada = clients.find(|client| client["user"] == "ada");
+    ada.map_or(0, |ada| ada["watches"].as_u64().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_lock_calls_and_http_watches_count_and_end_with_their_user() {
+    let cluster = Cluster::started(1).await;
+    enable_auth(&cluster, 1).await;
+    change(
+        &cluster,
+        1,
+        json!({"do": "limit_watches", "role": "a", "watches": 2}),
+    )
+    .await;
+    send_ok(&cluster, 1, ROOT, "PUT /v1/kv/a/lock/holder").await;
+    let http = cluster.client(1).with_headers(&[("authorization", ADA)]);
+    let mut watch = http.watch("key=a/1").await;
+    let ada = etcd_client(&cluster, 1, "ada").await;
+    let lock = async |name: &'static str| {
+        let request = LockRequest {
+            name: name.into(),
+            lease: 0,
+        };
+        ada.grpc("v3lockpb.Lock/Lock", request).await.next().await
+    };
+    let (waiter, ()) = tokio::join!(lock("a/lock"), async {
+        wait_for("the call waits", async || {
+            watches_of_ada(&cluster).await == 2
+        })
+        .await;
+        let refused = format!("{:?}", lock("a/lock").await);
+        assert!(refused.contains("limit of 2 watches"), "{refused}");
+        assert!(lock("a/free").await.is_ok());
+        change(&cluster, 1, json!({"do": "delete_user", "user": "ada"})).await;
+    });
+    assert!(waiter.is_err());
+    let mut events = Vec::new();
+    while let Some(chunk) = watch.next().await.unwrap() {
+        events.extend(chunk);
+    }
+    assert!(String::from_utf8_lossy(&events).contains("event: end"));
+    wait_for("only the holder's key is left", async || {
+        let keys = send_ok(&cluster, 1, ROOT, "GET /v1/top?prefix=a/lock/").await;
+        keys["keys"] == 1
+    })
+    .await;
+}
+
+/// The range has three replicas on four nodes, so one node can only forward its writes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn byte_limit_holds_in_a_range_against_racing_renames_through_every_node() {
+    let mut cluster = Cluster::new(4);
+    for id in 1..=4 {
+        cluster.start_with(cluster.stable_options(id));
+    }
+    cluster.trigger_first_election(1).await;
+    let add = r#"POST /v1/ranges {"do":"add","name":"q","from":"q/","to":"q0"}"#;
+    send_ok(&cluster, 1, ANONYMOUS, add).await;
+    for id in 1..=4 {
+        cluster.put_with_retry(id, &format!("q/old{id}"), "v").await;
+    }
+    let limit = r#"POST /v1/access {"do":"limit_bytes","prefix":"q/","bytes":0}"#;
+    send_ok(&cluster, 1, ANONYMOUS, limit).await;
+    // The range's leader must have the new settings.
+    for id in 1..=4 {
+        send_ok(&cluster, id, ANONYMOUS, "GET /v1/access").await;
+    }
+    let rename = async |id: u64, from: u64| {
+        let delete = json!({"do": "delete", "key": format!("q/old{from}")});
+        let put = json!({"do": "put", "key": format!("q/to{id}{from}"), "value": "v"});
+        let request = format!("POST /v1/txn {}", json!({"then": [delete, put]}));
+        send_as(&cluster, id, ANONYMOUS, &request)
+            .await
+            .status
+            .as_u16()
+    };
+    let mut statuses = join_all((1..=4).map(|id| rename(id, 1))).await;
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 409, 409, 409]);
+    assert_eq!(
+        join_all((2..=4).map(|from| rename(2, from))).await,
+        [200; 3]
+    );
+    for id in 1..=4 {
+        assert_eq!(
+            problem(&cluster.put(id, "q/more", b"").await).kind,
+            "over_limit"
+        );
+    }
 }

@@ -5,17 +5,19 @@ use super::with_unknown_code;
 use crate::etcd::errors::{BUSY, EtcdError, STOPPED, is_timeout};
 use crate::etcd::proto::v3electionpb::{CampaignRequest, LeaderKey};
 use crate::etcd::{EtcdCall, lease, pb};
+use crate::service::Requester;
 use bytes::Bytes;
 use raftwerk_channels::node::{LockCaller, NodeHandle, NodeInput, ReplyChannel};
 use raftwerk_kv::Command;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::rejections::Limit;
-use raftwerk_node::locks::{Waiter, revision_of};
+use raftwerk_node::locks::{Waiter, queue_head, revision_of};
 use raftwerk_node::node::LockStep;
+use raftwerk_wire::access::PermissionType;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 /// The TTL in seconds of the lease granted to a client that supplies none.
 const DEFAULT_TTL: i64 = 60;
@@ -80,8 +82,23 @@ pub async fn acquire(
     };
     // The request is kept only for the memory reservation of its value.
     let mut request = Some(request);
+    // Once it waits, the call counts as a watch of the queue, and ends when it may no longer read it.
+    let queue = queue_head(&name).keys;
+    let access_changed = Arc::new(Notify::new());
+    let mut watch_entry = None;
+    let local = &call.group.node;
     loop {
-        match next.recv().await.ok_or(STOPPED)? {
+        let step = tokio::select! {
+            biased;
+            step = next.recv() => step.ok_or(STOPPED)?,
+            () = access_changed.notified() => {
+                local
+                    .authorize(&call.caller, |user| user.keys(PermissionType::Read, &queue))
+                    .map_err(|error| call.status(error.into()))?;
+                continue;
+            }
+        };
+        match step {
             LockStep::Read(range) => match call.range(range, /* linearizable */ true).await {
                 Ok((revision, found)) => {
                     node.send(NodeInput::LockReadDone(number, revision, found.items))
@@ -104,8 +121,25 @@ pub async fn acquire(
             LockStep::Waiting {
                 is_overwritten: true,
             } if is_large => return Err(REPLACED),
-            // The store has the value now, so release the request's memory.
-            LockStep::Waiting { .. } => drop(request.take()),
+            LockStep::Waiting { .. } => {
+                // The store has the value now, so release the request's memory.
+                drop(request.take());
+                if watch_entry.is_none() {
+                    let limits = &local.settings().access;
+                    let waker = Arc::clone(&access_changed);
+                    let added = local.clients.add_watch(
+                        Some(limits),
+                        &call.caller,
+                        call.address(),
+                        &queue,
+                        waker,
+                    );
+                    watch_entry =
+                        Some(added.map_err(|error| with_unknown_code(call.status(error)))?);
+                    // The permissions may have changed since the last read.
+                    access_changed.notify_one();
+                }
+            }
             LockStep::Granted { revision, created } => {
                 let rev = created.cast_signed();
                 return Ok((

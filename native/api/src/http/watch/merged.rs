@@ -9,7 +9,7 @@
 
 use super::source::{Source, Start};
 use super::stream::end;
-use super::{follows, range_is_gone};
+use super::{HEADER_REOPENED, follows, range_is_gone};
 use crate::http::call::HttpCall;
 use crate::http::response::HttpResult;
 use crate::limits::{REQUEST_TIMEOUT, RETRY_DELAY, WATCH_PROGRESS};
@@ -316,7 +316,11 @@ impl GroupWatch {
     async fn read(&mut self) -> Result<Option<Start>, ApiError> {
         let source = match &mut self.source {
             Some(source) => source,
-            empty => empty.insert(Source::new(super::open(&self.groups, &self.call).await?)),
+            empty => {
+                let opened = super::open(&self.groups, &self.call).await?;
+                self.call.headers.insert(HEADER_REOPENED, 1.into());
+                empty.insert(Source::new(opened))
+            }
         };
         let start = source.start().await?;
         if let Some(start) = start {

@@ -3,9 +3,9 @@
 use super::{Client, Clients};
 use crate::service::local_node::LocalNode;
 use parking_lot::Mutex;
-use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::{Access, Caller};
 use raftwerk_wire::top::ClientLoad;
 use std::cmp::Reverse;
@@ -46,32 +46,37 @@ impl Watches {
 }
 
 impl Clients {
-    /// Counts a new watch.
+    /// Counts a new watch, or a waiting lock call. `waker` is notified when the caller's permissions
+    /// change. `limits` is `None` for a watch that continues an earlier one, which no limit may end.
     ///
     /// # Errors
     /// Its user has reached the watch limit of a role.
     pub fn add_watch(
         &self,
-        access: &Access,
+        limits: Option<&Access>,
         caller: &Caller,
         address: Option<IpAddr>,
-        watcher: &Watcher,
+        keys: &Keys,
+        waker: Arc<Notify>,
     ) -> Result<WatchEntry, ApiError> {
         let client = Client::of(caller, address);
         let mut watches = self.watches.lock();
         let open = watches.by_client.get(&client).map_or(0, BTreeMap::len) as u64;
         if let Some(problem) = client
             .user()
-            .and_then(|user| access.watch_rejection(user, open))
+            .and_then(|user| limits?.watch_rejection(user, open))
         {
+            drop(watches);
+            let detail = client.user().map(|user| format!("user {user:?}"));
+            Limit::UserWatches.record_with(detail.as_deref());
             return Err(ApiError::from_problem(problem));
         }
         watches.last_id += 1;
         let id = watches.last_id;
         let by_client = watches.by_client.entry(Arc::new(client));
         let client = Arc::clone(by_client.key());
-        by_client.or_default().insert(id, watcher.waker());
-        let by_keys = watches.by_keys.entry(Arc::new(watcher.keys().clone()));
+        by_client.or_default().insert(id, waker);
+        let by_keys = watches.by_keys.entry(Arc::new(keys.clone()));
         let keys = Arc::clone(by_keys.key());
         *by_keys.or_default() += 1;
         Ok(WatchEntry {

@@ -49,6 +49,9 @@ impl GroupHandle {
                     replica.inbox.progress().on_quota_rejection();
                     Limit::Space.record();
                 }
+                if problem.error_kind() == ErrorKind::OverLimit && self.is_leader() {
+                    Limit::PrefixBytes.record_with(problem.detail.split(". Nothing").next());
+                }
                 ApiError::from_problem(problem)
             }
             AttemptError::TimedOut if kind == RequestKind::Change => {
