@@ -4,7 +4,7 @@
 //! upgrade with all nodes stopped, which `released` tests on their stored data.
 
 use crate::common::members::{Learners, Voters, wait_for_members};
-use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
+use crate::common::{Cluster, TIMEOUT, Writers, problem, wait_for};
 use crate::node_key::{as_root, expect_closed, expect_service, protect};
 use rustix::process::Signal;
 use std::time::Instant;
@@ -390,4 +390,29 @@ async fn limits_wait_for_the_last_member() {
     restart_protected(&mut cluster, 3, Version::New);
     cluster.kill(3);
     as_root(&cluster, 1, limit, "status: 0");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn released_leader_gets_no_write_above_the_quota_and_no_restored_limit() {
+    let mut upgrade = Upgrade::start_bootstrapped(3, &["--quota-bytes", "1900000"]).await;
+    upgrade.restart_as(3, Version::New).await;
+    upgrade.transfer_to(1).await;
+    let cluster = &upgrade.cluster;
+    cluster.expect_change("range add zoo z..zz --endpoint @3", "status: 0");
+    let client = cluster.client(3);
+    let value = "x".repeat(1_000_000);
+    assert_eq!(client.put("/v1/kv/large1", &value).await.status, 200);
+    upgrade.caught_up(3).await;
+    let rejected = problem(&client.put("/v1/kv/large2", &value).await);
+    assert!(
+        rejected.detail.starts_with("main has reached"),
+        "{rejected:?}"
+    );
+
+    let source = Cluster::start(1, &[]);
+    source.expect_change("access limit-bytes shop/ 1000 --endpoint @1", "status: 0");
+    let backup = source.client(1).get("/v1/backup").await.body;
+    let rejected = problem(&client.post("/v1/restore?do=begin&id=1", &backup).await);
+    assert_eq!(rejected.kind, "too_old");
 }

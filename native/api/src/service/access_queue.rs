@@ -114,3 +114,38 @@ async fn store(
     }
     Err(settings_conflict())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_node::access::{Caller, Change};
+    use raftwerk_node::access_batch::Edit;
+
+    #[test]
+    fn batch_takes_the_waiting_changes_in_order_without_cancelled_ones() {
+        let queue = AccessQueue::default();
+        let mut results = Vec::from_iter((0..MAX_BATCH + 2).map(|number| {
+            let (reply, result) = oneshot::channel();
+            let request = AccessRequest {
+                caller: Caller::Supervisor,
+                edit: Edit::Change(Change::AddRole(number.to_string())),
+            };
+            queue.waiting.lock().push_back((request, reply));
+            result
+        }));
+        drop(results.remove(0));
+        for expected in [1..MAX_BATCH + 1, MAX_BATCH + 1..MAX_BATCH + 2, 0..0] {
+            let roles = queue
+                .take_batch()
+                .into_iter()
+                .map(|(request, _)| match request.edit {
+                    Edit::Change(Change::AddRole(role)) => role,
+                    other => panic!("{other:?}"),
+                });
+            assert_eq!(
+                Vec::from_iter(roles),
+                Vec::from_iter(expected.map(|number| number.to_string()))
+            );
+        }
+    }
+}

@@ -124,6 +124,12 @@ async fn running_work_survives_a_password_change() {
         ] {
             assert_eq!(token_client.get(&path).await.status, status, "{path}");
         }
+        // The waiter is still there to take the lock. The held lease keeps another key of Bob's.
+        let other_key = format!("{key_path}other?lease={held_lease}");
+        group.send_as_root(cluster, "PUT", &other_key, "").await;
+        let holder_key = format!("{key_path}/{held_lease:x}");
+        group.send_as_root(cluster, "DELETE", &holder_key, "").await;
+        response::<LockResponse>(&mut waiter).await;
         // Unlike a password change, revoking the role stops the token and the open stream.
         change_access(
             cluster,
@@ -137,10 +143,8 @@ async fn running_work_survives_a_password_change() {
             json!({"do": "grant", "user": "bob", "role": "own"}),
         )
         .await;
-        // With the role restored, the token can revoke its lease, which passes the lock to the
-        // waiter.
+        // With the role restored, the token can revoke its lease.
         assert_eq!(token_client.delete(&held_path).await.status, 204);
-        response::<LockResponse>(&mut waiter).await;
     }
 }
 
