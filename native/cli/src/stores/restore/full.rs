@@ -78,11 +78,11 @@ impl Restore {
             id,
             target_lead: 0,
         };
-        // The `begin` step sends only the list of ranges. `hand_over` is the API's name for a key
-        // migration.
-        let no_users = Vec::new();
+        // The `begin` step creates the ranges, and checks that all members can keep the users'
+        // limits. `hand_over` is the API's name for a key migration.
+        let users = file.preamble.users.clone();
         let no_lead = 0;
-        let ranges_chunk = metadata_chunk(header.ranges.clone(), no_users, no_lead);
+        let ranges_chunk = metadata_chunk(header.ranges.clone(), users, no_lead);
         let begin = migration_id.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
         let Err(failure) = restore.step(&begin, ranges_chunk).await else {
             return Ok(Some(restore));
