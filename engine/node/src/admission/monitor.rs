@@ -72,9 +72,14 @@ impl Monitor {
         let is_voter = members.any(|member| member.id == local.node && member.kind == "voter");
         let is_current = local.leader == Some(local.node)
             || self.leader_commit.is_some_and(|seen| local.commit >= seen);
-        let leader = leader_url(local).filter(|_| !(is_voter && is_current));
+        let others = match leader_url(local) {
+            _ if is_voter && is_current => Vec::new(),
+            Some(leader) => vec![leader],
+            // An old disk does not know a leader that joined later.
+            None => known,
+        };
         let join = if self.is_join_confirmed { &[] } else { join };
-        Some((join.to_vec(), Vec::from_iter(leader)))
+        Some((join.to_vec(), others))
     }
 
     /// Evaluates a round. `at_join` are the responses from `--join`, and `all` includes them.
