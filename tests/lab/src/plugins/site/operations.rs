@@ -2,7 +2,6 @@
 
 use super::host::{Advice, Command, Host, Process};
 use super::modes::Mode;
-use super::server::Server;
 use super::{FIRST_SPARE_PORT, Site};
 use crate::runner::CheckError;
 use raftwerk_core::Span;
@@ -207,19 +206,14 @@ impl Site {
                 self.extras().is_empty() && (0..self.size).all(|host| self.is_member(host))
             }
             Operation::MoveAllHosts => {
-                self.next_port == FIRST_SPARE_PORT
-                    && (0..self.size).all(|host| self.is_member(host))
+                self.next_port == FIRST_SPARE_PORT && self.are_all_members_with_keys()
             }
             Operation::CopyDirectories => self.size > 1 && self.extras().is_empty(),
             Operation::StartCopies => {
                 self.has_quorum(|_| true) && !self.detectable_copies().is_empty()
             }
             Operation::CopyStoppedCluster => {
-                // The manual says that a node must not move before it has its key.
-                let has_key = |server: &Server| server.links.are_verified();
-                self.is_possible(Operation::CopyDirectories)
-                    && (0..self.size).all(|host| self.is_member(host))
-                    && (0..self.size).all(|host| self.server(host).is_some_and(has_key))
+                self.is_possible(Operation::CopyDirectories) && self.are_all_members_with_keys()
             }
             Operation::FollowAdvice(host) => self.hosts[host].advice(self.now).is_some(),
             Operation::EnableAuthentication => self.may_enable_authentication(),

@@ -243,6 +243,12 @@ impl Site {
         }
     }
 
+    /// The manual says that a node must not move before it has its key.
+    pub(super) fn are_all_members_with_keys(&self) -> bool {
+        let has_key = |server: &Server| server.links.are_verified();
+        (0..self.size).all(|host| self.is_member(host) && self.server(host).is_some_and(has_key))
+    }
+
     /// Applies the remedy of `node_unproven`, if the host reports that.
     pub(super) fn copy_key_if_advised(&mut self, host: usize) -> bool {
         let problem = |server: &Server| server.keys.problem(server.situation(self.now));

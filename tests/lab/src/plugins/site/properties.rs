@@ -30,6 +30,9 @@ const SETTLE_SECONDS: u64 = 90;
 /// How often the operator reads the messages of the hosts that are not members.
 const ADVICE_SECONDS: u64 = 5;
 
+/// The operator first gives a node this long to get its key by itself.
+const KEY_COPY_SECOND: u64 = 60;
+
 impl Site {
     /// Checks a host after each of its steps, and sometimes sends it a write.
     pub(super) fn check_host(&mut self, index: usize) -> Result<(), CheckError> {
@@ -328,6 +331,10 @@ impl Site {
                 let may_need_help = self.has_moved || self.hosts[host].cluster != self.cluster;
                 if may_need_help && second.is_multiple_of(ADVICE_SECONDS) {
                     self.follow_advice(host);
+                }
+                // A new node may know only addresses that the members have left.
+                if self.has_moved && second == KEY_COPY_SECOND {
+                    self.copy_key_if_advised(host);
                 }
             }
         }
