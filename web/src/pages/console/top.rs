@@ -58,29 +58,42 @@ impl Measure {
 pub fn TopTables(props: &TopProps) -> Html {
     let prefix = use_state_eq(String::new);
     let order = use_state_eq(|| Measure::Requests);
-    let response = use_state_eq(|| None);
-    let setter = response.setter();
+    let top = use_state_eq(|| None);
+    let error = use_state_eq(|| None);
+    let set_top = top.setter();
+    let set_error = error.setter();
     use_effect_with((*prefix).clone(), |prefix| {
-        poll(prefix, move |result| setter.set(Some(result)))
+        // The last tables stay, because polls fail most often while a client overloads the node.
+        poll(prefix, move |result| match result {
+            Ok(top) => {
+                set_top.set(Some(top));
+                set_error.set(None);
+            }
+            Err(reason) => set_error.set(Some(reason)),
+        })
     });
     let look_inside = Callback::from(move |folder: String| {
         // The clicked button is about to disappear.
         focus("#folders > div");
         prefix.set(folder);
     });
-    let note = |text: &str| html! { <p class="soft">{ text }</p> };
-    let (size, clients, folders) = match &*response {
+    let with_error = |table: Html| {
+        html! { <>
+            if let Some(reason) = &*error { <p class="soft">{ reason }</p> }
+            { table }
+        </> }
+    };
+    let (size, clients, folders) = match &*top {
         None => (String::new(), html! {}, html! {}),
-        Some(Err(why)) => (String::new(), note(why), note(why)),
-        Some(Ok(top)) => (
+        Some(top) => (
             format_size(top.bytes),
             clients(top, &order),
             folders(top, &look_inside, &props.dispatch),
         ),
     };
     html! { <>
-        { list("busiest", t!("top.clients"), String::new(), clients) }
-        { list("folders", t!("top.folders"), size, folders) }
+        { list("busiest", t!("top.clients"), String::new(), with_error(clients)) }
+        { list("folders", t!("top.folders"), size, with_error(folders)) }
     </> }
 }
 
@@ -192,6 +205,9 @@ fn folders(top: &Top, look_inside: &Callback<String>, dispatch: &Callback<Action
         let name = name.unwrap_or(&entry.name);
         let (class, name) = if entry.is_folder {
             ("folder", folder_button(name, &entry.name, look_inside))
+        } else if entry.name.contains(char::REPLACEMENT_CHARACTER) {
+            // The name stands for bytes that are not UTF-8, which Data spells differently.
+            ("", escape_key(name.as_bytes()).into())
         } else {
             let location = DataLocation {
                 prefix: escape_key(top.prefix.as_bytes()),
@@ -218,7 +234,7 @@ fn folders(top: &Top, look_inside: &Callback<String>, dispatch: &Callback<Action
     let headers = [
         path(&top.prefix, look_inside),
         t!("console.keys").into(),
-        t!("console.size").into(),
+        html! { <span title={t!("data.folder_size")}>{ t!("console.size") }</span> },
     ];
     html! { <>
         if !top.missing_ranges.is_empty() {

@@ -328,7 +328,8 @@ impl ListResult {
                     { self.summary() }
                     if page.restricted { { " " }{ t!("data.permitted") } }
                 </p>
-                { folder_size(page.bytes) }
+                // The size is that of the current keys.
+                if query.effective_mode() != ListMode::Deleted { { folder_size(page.bytes) } }
                 if page.more || !query.page_starts.is_empty() {
                     { button("data-before", t!("data.previous"), page_handler(PageDirection::Previous, !query.page_starts.is_empty())) }
                     { button("data-next", t!("data.next"), page_handler(PageDirection::Next, page.more)) }

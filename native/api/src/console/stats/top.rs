@@ -28,6 +28,8 @@ pub async fn top_handler(
     let _permit = permit(&node.permits.stats)?;
     let query = call.parameters()?;
     let prefix = query.bytes("prefix").unwrap_or_default();
+    // A folder's name from an earlier response may be escaped.
+    let prefix = crate::encoding::bytes::key_of(prefix).into_owned();
     if prefix.len() > MAX_KEY_BYTES {
         let message = "prefix exceeds the maximum key size of 16 KiB";
         return Err(ApiError::new(ErrorKind::BadParameter, message));
