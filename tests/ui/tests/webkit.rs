@@ -40,6 +40,31 @@ async fn logs_card_does_not_shrink_below_its_logs() -> Result<()> {
     browser.wait_for(fits).await.map(drop)
 }
 
+#[tokio::test]
+async fn reload_shows_the_same_part_of_every_chapter() -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let browser = Browser::open_webkit().await?;
+    browser.goto(&server.url()).await?;
+    browser.find("[data-chapter] .node").await?;
+    let count = "return document.querySelectorAll('[data-chapter]').length";
+    let count = browser.script(count).await?.as_u64().unwrap_or_default();
+    ensure!(count >= 5);
+    for index in 0..count {
+        let top = format!(
+            "document.querySelectorAll('[data-chapter]')[{index}]?.getBoundingClientRect().top"
+        );
+        let scroll = format!(
+            "scrollBy(0, {top} - 60); \
+             return new Promise(done => requestAnimationFrame(() => done({top})))"
+        );
+        let before = browser.script(&scroll).await?;
+        browser.client.refresh().await?;
+        let is_back = format!("return Math.abs({top} - {before}) < 2");
+        browser.wait_for(&is_back).await?;
+    }
+    Ok(())
+}
+
 /// Enables authentication, and signs in on the second try. The browser's own password dialog would
 /// keep the form from reporting the first.
 async fn signed_in(url: &str) -> Result<Browser> {
