@@ -2,7 +2,7 @@
 
 use super::{NodeStats, Sampler, permit};
 use crate::console::{collect, credentials};
-use crate::encoding::bytes::key_text;
+use crate::encoding::bytes::{key_of, key_text};
 use crate::http::call::HttpCall;
 use crate::http::response::{HttpResult, large_json};
 use crate::limits::{JSON_BODY_BYTES, STATS_TIMEOUT};
@@ -27,9 +27,8 @@ pub async fn top_handler(
     let node = &sampler.node;
     let _permit = permit(&node.permits.stats)?;
     let query = call.parameters()?;
-    let prefix = query.bytes("prefix").unwrap_or_default();
     // A folder's name from an earlier response may be escaped.
-    let prefix = crate::encoding::bytes::key_of(prefix).into_owned();
+    let prefix = &*key_of(query.bytes("prefix").unwrap_or_default());
     if prefix.len() > MAX_KEY_BYTES {
         let message = "prefix exceeds the maximum key size of 16 KiB";
         return Err(ApiError::new(ErrorKind::BadParameter, message));
