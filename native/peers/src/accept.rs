@@ -124,6 +124,10 @@ async fn accept(
     let Some(proof) = proof.flatten() else { return };
     if matches!(pending, Pending::Challenged(exchange) if exchange.opening.purpose != Purpose::Link)
     {
+        // Without this acknowledgment, the dialer repeats its news.
+        if proof == Proof::Connection {
+            let _ = timeout(PEER_CONNECT, socket.send(Ws::text(""))).await;
+        }
         return;
     }
     if let Some(theirs) = &theirs {

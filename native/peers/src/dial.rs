@@ -444,6 +444,8 @@ async fn repeat_exchanges(peers: &Arc<Peers>, link: &Link) -> Infallible {
         tokio::select! {
             _ = settings.changed() => {}
             _ = keyring.changed() => {}
+            // Nothing announces a new leader here.
+            () = tokio::time::sleep(max_delay) => {}
         }
     }
 }
@@ -462,13 +464,15 @@ pub(crate) async fn exchange_keys(
         let opening = peers.open_exchange(url, Purpose::Keys, request.headers_mut());
         let upgraded = tokio_tungstenite::client_async(request, stream).await;
         let (mut socket, response) = upgraded.ok()?;
-        let outcome = peers
+        let mut outcome = peers
             .continue_exchange(opening, Some((peer, url)), response.headers())
             .await;
         if outcome.response.is_some() {
             send_response(&mut socket, &outcome).await.ok()?;
-            // The peer closes the connection once it has read that.
-            socket.next().await;
+            let is_acknowledged = matches!(socket.next().await, Some(Ok(Ws::Text(_))));
+            if !is_acknowledged {
+                outcome.verified = None;
+            }
         }
         Some(outcome)
     };

@@ -454,7 +454,10 @@ impl NodeKeys {
             return (response, None);
         };
         let shares_keys = exchange.opening.purpose != Purpose::Forwarding;
-        if shares_keys && (shared_key.is_some() || self.is_first_contact(target)) {
+        // The status at a `--join` address may have invented a member.
+        let knows_members = !self.is_joining || target.members.is_some();
+        let may_offer = knows_members && self.is_first_contact(target);
+        if shares_keys && (shared_key.is_some() || may_offer) {
             let missing = self.keyring.keys.iter().filter(|key| !is_shared(key));
             response.keys = missing.cloned().collect();
             response.holders = self.keyring.holders.clone();
@@ -578,9 +581,9 @@ impl NodeKeys {
                 "it cannot prove to node {peer} that it is a member: it lacks the node key"
             );
             let remedy = "A new node gets the key once root has run `raftwerk member add`, and it \
-                          and a member can reach each other. Otherwise stop the node, copy \
-                          node-key.json from a working member's data directory to its own, and start \
-                          it again.";
+                          and a member can reach each other. Otherwise stop the node. If it is still a \
+                          member, copy node-key.json from a working member's data directory to its \
+                          own. If it was removed, move its data directory aside. Then start it again.";
             Severity::Degraded.problem(NODE_UNPROVEN, &message, remedy)
         } else if self.stance(situation) == Stance::Tolerant {
             let (reason, remedy) = match self.members_with(now, Finding::OldRelease).next() {

@@ -91,6 +91,8 @@ impl Lifecycle {
         let Some(mut check) = MoveCheck::new(now, identity, &self.url, &locations, peers) else {
             return Ok(Start::Run);
         };
+        let is_protected =
+            self.is_protected || host.join_state()?.is_some_and(|state| state.is_protected);
         host.search(async |network| {
             if locations.is_copy {
                 let reason = format!(
@@ -110,6 +112,10 @@ impl Lifecycle {
                         locations.is_copy = true;
                         host.store_locations(&locations)?;
                         return Err(self.exit_as_copy(identity, host).into());
+                    }
+                    // Only a running node can demand the leader's proof.
+                    MoveVerdict::Removed(_) if is_protected && !locations.is_copy => {
+                        return Ok(Start::Run);
                     }
                     MoveVerdict::Removed(index) => {
                         let leader = survey.round.members.swap_remove(index);

@@ -305,6 +305,8 @@ fn joining_node_connects_only_at_advertised_addresses() {
         required_peers: Vec::new(),
     });
     assert_eq!(dial(&mut joiner, &mut first), Proof::Introduction);
+    let (_, response) = begin(&mut joiner, &mut start(4, 9, None), target(NodeId(4)));
+    assert!(!response.has_keys());
 }
 
 #[test]
