@@ -162,7 +162,7 @@ pub const TRUNK: Need = Need::Crate {
 /// Trunk needs the CLI to have exactly the same version as the library.
 pub const WASM_BINDGEN: Need = Need::Crate {
     name: "wasm-bindgen-cli",
-    version: "0.2.129",
+    version: "0.2.132",
     version_command: "wasm-bindgen --version",
 };
 
