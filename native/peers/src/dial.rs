@@ -15,6 +15,7 @@ use crate::handshake::{
     rejection_of, truncate_reason,
 };
 use crate::keepalive::{max_setup_timeout, peer_timeout, ping_interval};
+use crate::key_sharing::{send_response, supervise};
 use crate::limits::{PEER_CONNECT, PEER_REJECTED_BACKOFF, PEER_UNSENT_BYTES, PEER_WRITE_BATCH};
 use crate::link::{Link, MAX_REASONS};
 use crate::proofs::Outcome;
@@ -38,7 +39,6 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message as Ws;
@@ -58,9 +58,6 @@ const HANDSHAKE_ROUND_TRIPS: u32 = 4;
 
 /// The initial backoff.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
-
-/// The first and the longest delay between attempts to share keys with a connected peer.
-const KEY_SHARING_DELAYS: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(5)];
 
 /// Exponential backoff between connection attempts.
 struct Backoff {
@@ -391,92 +388,6 @@ async fn exchange_handshakes(
         headers: response.into_parts().0.headers,
         proof,
     })
-}
-
-/// Sends the response to the acceptor's challenge, if there was one.
-pub(crate) async fn send_response(
-    socket: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
-    outcome: &Outcome,
-) -> Result<(), WsError> {
-    let Some(response) = &outcome.response else {
-        return Ok(());
-    };
-    let json = serde_json::to_string(response).unwrap_or_default();
-    socket.send(Ws::text(json)).await
-}
-
-/// Runs beside a connection. Returns once it needs a proof that it lacks.
-async fn supervise(peers: &Arc<Peers>, link: &Link, proof: &Outcome) {
-    let watch = async {
-        let mut changes = peers.settings.subscribe();
-        while peers.stance() != Stance::Strict {
-            peers.on_still_connected(link.id);
-            let _ = timeout(Duration::from_secs(1), changes.changed()).await;
-        }
-    };
-    // There is no challenge with TLS, or from 0.11.0.
-    tokio::select! {
-        never = repeat_exchanges(peers, link), if proof.response.is_some() => match never {},
-        () = watch, if !proof.is_proven => {}
-        else => std::future::pending().await,
-    }
-}
-
-/// Gives the peer this node's keys and news over other connections. Reconnecting instead would lose
-/// messages.
-async fn repeat_exchanges(peers: &Arc<Peers>, link: &Link) -> Infallible {
-    let mut settings = peers.settings.subscribe();
-    let mut keyring = peers.proofs.changes.subscribe();
-    let is_due = || {
-        let last = *link.verified.lock();
-        last.is_none_or(|last| peers.has_news(link.id, last))
-    };
-    loop {
-        let [mut delay, max_delay] = KEY_SHARING_DELAYS;
-        while is_due() {
-            tokio::time::sleep(delay).await;
-            delay = (delay * 3 / 2).min(max_delay);
-            let outcome = exchange_keys(peers, link.id, &link.url()).await;
-            if let Some(verified) = outcome.and_then(|outcome| outcome.verified) {
-                *link.verified.lock() = Some(verified);
-            }
-        }
-        tokio::select! {
-            _ = settings.changed() => {}
-            _ = keyring.changed() => {}
-            // Nothing announces a new leader here.
-            () = tokio::time::sleep(max_delay) => {}
-        }
-    }
-}
-
-/// Runs an exchange on a connection of its own. Returns `None` if that fails.
-pub(crate) async fn exchange_keys(
-    peers: &Arc<Peers>,
-    peer: NodeId,
-    url: &PeerUrl,
-) -> Option<Outcome> {
-    let limit = max_setup_timeout(peers.timing.election_max);
-    let exchange = async {
-        let (stream, _) = connector::attempt(&peers.client, url, limit).await.ok()?;
-        let request = format!("ws://{}/v1/peer", url.authority).into_client_request();
-        let mut request = request.ok()?;
-        let opening = peers.open_exchange(url, Purpose::Keys, request.headers_mut());
-        let upgraded = tokio_tungstenite::client_async(request, stream).await;
-        let (mut socket, response) = upgraded.ok()?;
-        let mut outcome = peers
-            .continue_exchange(opening, Some((peer, url)), response.headers())
-            .await;
-        if outcome.response.is_some() {
-            send_response(&mut socket, &outcome).await.ok()?;
-            let is_acknowledged = matches!(socket.next().await, Some(Ok(Ws::Text(_))));
-            if !is_acknowledged {
-                outcome.verified = None;
-            }
-        }
-        Some(outcome)
-    };
-    timeout(limit, exchange).await.ok()?
 }
 
 /// Whether the response to an upgrade request is from a member of this cluster other than `peer`.

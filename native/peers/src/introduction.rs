@@ -5,7 +5,7 @@
 
 use crate::level::LEVEL_HEADER;
 use crate::limits::{OTHER_SERVICE_PAUSE, PEER_CONNECT, PROBE_HOLD};
-use crate::{Peers, dial, handshake};
+use crate::{Peers, handshake, key_sharing};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::http::{HeaderMap, HeaderValue};
@@ -203,7 +203,9 @@ async fn probe(peers: &Arc<Peers>, url: &str, introduction: &Introduction) -> Op
             .continue_exchange(opened, None, response.headers())
             .await;
         let hold = async {
-            dial::send_response(&mut socket, &outcome).await.ok()?;
+            key_sharing::send_response(&mut socket, &outcome)
+                .await
+                .ok()?;
             socket.next().await
         };
         let _ = timeout(PROBE_HOLD, hold).await;

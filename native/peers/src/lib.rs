@@ -40,6 +40,7 @@
 //! | `accept`         | Incoming connections                                        |
 //! | `keepalive`      | The ping interval, and the timeout for silent connections   |
 //! | `proofs`         | Proves that a peer without TLS is a node                    |
+//! | `key_sharing`    | Repeats that proof beside a link, to pass on keys and news  |
 //! | `handshake`      | Validates a peer with `raftwerk_node::admission`            |
 //! | `introduction`   | Claims the addresses of current and removed members         |
 //! | `discovery`      | Asks other nodes for the addresses of unreachable members   |
@@ -56,6 +57,7 @@ pub mod groups;
 mod handshake;
 pub mod introduction;
 mod keepalive;
+mod key_sharing;
 mod level;
 pub mod limits;
 mod link;

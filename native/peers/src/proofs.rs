@@ -133,7 +133,7 @@ impl Peers {
 
     /// Whether `peer` proves itself at `url`.
     pub async fn is_proven_at(self: &Arc<Self>, peer: NodeId, url: &PeerUrl) -> bool {
-        let outcome = crate::dial::exchange_keys(self, peer, url).await;
+        let outcome = crate::key_sharing::exchange_keys(self, peer, url).await;
         outcome.is_some_and(|outcome| outcome.is_proven)
     }
 
