@@ -304,8 +304,9 @@ impl Discovery {
                 "found the clusters {first} and {other}: choose one with --cluster"
             ));
         }
-        // Reserving an ID is a write, so only a member that knows a leader can do it.
-        candidates.retain(|index| members[*index].leader.is_some());
+        // Reserving an ID is a write, so only a member that knows a leader can do it. One that does not
+        // list that leader is still catching up. It may list only former members, which give out no key.
+        candidates.retain(|index| leader_url(&members[*index]).is_some());
         if candidates.is_empty() {
             return JoinDecision::Wait(format!(
                 "waits for an id from cluster {first}: it has no leader. If this lasts, start \
@@ -384,8 +385,15 @@ mod tests {
         assert_matches!(decide(&round), JoinDecision::Plan(Some(_), _));
         round.members.push(Status::default());
         assert_matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader"));
-        // Now the discovered node knows a leader. `RequestId` names it by its index, 0.
+        // The discovered node hears from a leader, but its log is from before that one joined.
         round.members[0].leader = Some(NodeId(1));
+        assert_matches!(decide(&round), JoinDecision::Wait(_));
+        // Now it has caught up. `RequestId` names it by its index, 0.
+        round.members[0].members.push(MemberStatus {
+            id: NodeId(1),
+            url: "http://leader:7878".to_string(),
+            ..MemberStatus::default()
+        });
         assert_matches!(decide(&round), JoinDecision::RequestId(members) if members == [0]);
     }
 }

@@ -464,17 +464,8 @@ impl NodeKeys {
         }
         let Some(key) = shared_key else {
             // A node without keys is joining, and knows nothing about the cluster.
-            if !challenge.proofs.is_empty() && self.is_member(target) {
-                match challenge.stance {
-                    // Members with different keys must not wait for each other, but this one may.
-                    Stance::Undecided if self.keys().is_empty() => {}
-                    Stance::Open | Stance::Undecided => {
-                        self.record(now, target.node, Finding::Open)
-                    }
-                    Stance::Tolerant | Stance::Strict => {
-                        self.record(now, target.node, Finding::Protected)
-                    }
-                }
+            if !challenge.proofs.is_empty() {
+                self.on_other_keys(now, target, challenge.stance);
             }
             return (response, None);
         };
@@ -487,6 +478,24 @@ impl NodeKeys {
             holders_version: self.holders_version,
         };
         (response, Some(verified))
+    }
+
+    /// At the dialer: the target has keys, but none that this node has.
+    fn on_other_keys(&mut self, now: Time, target: Target, stance: Stance) {
+        let is_member = self.is_member(target);
+        let has_key = !self.keys().is_empty();
+        match stance {
+            Stance::Open if is_member => self.record(now, target.node, Finding::Open),
+            // Members with different keys must not wait for each other, but a node without one may.
+            Stance::Undecided if is_member && has_key => {
+                self.record(now, target.node, Finding::Open);
+            }
+            // This opens nothing, so it counts also from a peer that was absent when the node joined.
+            Stance::Tolerant | Stance::Strict if is_member || !has_key => {
+                self.record(now, target.node, Finding::Protected);
+            }
+            _ => {}
+        }
     }
 
     /// At the dialer: the target has sent no challenge, so it runs 0.11.0.

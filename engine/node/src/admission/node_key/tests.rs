@@ -309,6 +309,18 @@ fn joining_node_connects_only_at_advertised_addresses() {
     assert!(!response.has_keys());
 }
 
+/// It takes no key from a peer that was absent when it joined, so it must say why it stays out.
+#[test]
+fn joining_node_that_reaches_only_absent_peers_reports_it() {
+    let mut joiner = start(2, 2, None);
+    joiner.first_peers.clear();
+    let mut first = creator(1, 1);
+    assert_eq!(dial(&mut first, &mut joiner), Proof::None);
+    assert_eq!(dial(&mut joiner, &mut first), Proof::None);
+    assert!(!joiner.keyring.has_key());
+    assert_eq!(joiner.problem(UNPROTECTED).unwrap().kind, NODE_UNPROVEN);
+}
+
 #[test]
 fn node_that_has_joined_creates_no_key_after_a_restart() {
     let state = |has_no_history| StartState {
