@@ -317,14 +317,25 @@ fn removed_node_believes_its_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn impostor_cannot_report_a_removal() {
-    let cluster = Cluster::reserve_addresses(2);
-    let [first, _second] = protected_pair(&cluster);
+    let cluster = Cluster::reserve_addresses(3);
+    let [first, second] = protected_pair(&cluster);
     let mut status: Status = cluster.client(1).try_json("/v1/cluster").await.unwrap();
     status.members.truncate(1);
     status.commit = status.last;
-    let body = serde_json::to_string(&status).unwrap();
     drop(first);
-    let impostor = TcpListener::bind(cluster.expand("@1")).await.unwrap();
+    let address = cluster.expand("@1");
+    report_removal(&address, &status).await;
+
+    // A node that has moved asks its peers before it runs.
+    drop(second);
+    let _moved = cluster.launch(3, "node --data n2 --listen @3 --join @1");
+    report_removal(&address, &status).await;
+}
+
+/// Responds with `status` at `address`, until a node has twice demanded a proof.
+async fn report_removal(address: &str, status: &Status) {
+    let body = serde_json::to_string(status).unwrap();
+    let impostor = TcpListener::bind(address).await.unwrap();
     let mut demands = 0;
     while demands < 2 {
         let (mut stream, _) = timeout(TIMEOUT, impostor.accept()).await.unwrap().unwrap();
