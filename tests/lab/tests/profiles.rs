@@ -221,7 +221,8 @@ fn disks_are_rolled_back_and_names_move() {
 #[test]
 fn nodes_must_prove_themselves() {
     let names = "site.enabled_without_member site.members_added_by_root site.squatters
-        site.undecided_steps site.relayed_exchanges site.removals_checked";
+        site.undecided_steps site.relayed_exchanges site.removals_checked
+        site.protected_tls_migrations";
     assert_counters_reach("joining", AtLeast(2), names);
 }
 

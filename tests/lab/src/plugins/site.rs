@@ -18,6 +18,7 @@
 //! | `neighbors`  | legitimate second clusters, restores and recoveries       |
 //! | `rollback`   | old disk images                                           |
 //! | `turnover`   | enough members come and go to fill the nodes' tables      |
+//! | `tls`        | a migration to TLS                                        |
 //! | `modes`      | `--expect` and `--initial-cluster`                        |
 //! | `properties` | what must hold meanwhile                                  |
 
@@ -33,6 +34,7 @@ mod properties;
 mod requests;
 mod rollback;
 mod server;
+mod tls;
 mod turnover;
 
 use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
@@ -106,7 +108,7 @@ struct Site {
     keeps_size: bool,
     /// The first cluster that was created.
     cluster: Option<ClusterId>,
-    /// When it last had no leader, or a node of another cluster was paused.
+    /// When it last had no leader, or a node of another cluster was paused or ran unguarded.
     undetectable_at: Time,
     /// The key of each acknowledged write, by revision.
     writes: BTreeMap<u64, u64>,
@@ -190,7 +192,10 @@ impl Site {
         for _ in 0..span.0 / STEP.0 {
             self.now = self.now + STEP;
             let is_hidden = |host: &Host| host.paused_at.is_some() && host.cluster != self.cluster;
-            if self.leader().is_none() || self.hosts.iter().any(is_hidden) {
+            if self.leader().is_none()
+                || self.hosts.iter().any(is_hidden)
+                || (0..self.size).any(|host| self.runs_unguarded(host))
+            {
                 self.undetectable_at = self.now;
             }
             for index in 0..self.hosts.len() {

@@ -5,6 +5,7 @@ use super::modes::{self, Mode};
 use super::names::{Lookups, Naming};
 use super::process::Task;
 use super::server::Server;
+use super::tls::Tls;
 use crate::runner::CheckError;
 use raftwerk_core::{ClusterId, Durable, Time};
 use raftwerk_node::admission::joining::{Assignment, Discovery, JoinState};
@@ -138,6 +139,7 @@ pub struct Host {
     pub usual_command: Command,
     /// The command of the latest start.
     pub command: Command,
+    pub tls: Tls,
     /// A running node holds the directory instead.
     pub stored: Directory,
     pub process: Process,
@@ -252,6 +254,9 @@ impl fmt::Display for Host {
                 let link = if member.connected { "at" } else { "not at" };
                 write!(f, ", {} {} {link} {}", member.kind, member.id, member.url)?;
             }
+        }
+        if let Some(server) = self.server().filter(|server| server.members.is_none()) {
+            write!(f, ", dials {:?}", server.dir.addresses)?;
         }
         let exclusion = self.server().and_then(|server| server.status().exclusion);
         exclusion

@@ -61,6 +61,10 @@ impl Links {
         self.outgoing.get(&peer)?.connection
     }
 
+    pub fn is_accepted(&self, peer: NodeId) -> bool {
+        self.incoming.contains_key(&peer)
+    }
+
     pub fn url(&self, peer: NodeId) -> Option<String> {
         Some(self.outgoing.get(&peer)?.address.published().to_string())
     }
@@ -268,6 +272,8 @@ impl Server {
             self.keys.on_still_connected(now, peer);
         }
         let is_due = match link.verified {
+            // The connection has TLS.
+            None if link.is_proven => false,
             Some(last) => self.keys.has_news(situation, peer, last),
             None => now >= link.next_attempt,
         };
@@ -279,7 +285,7 @@ impl Server {
         if let Some(acceptor) = site.process(process) {
             let proofs = self.exchange_proofs(now, acceptor, Some((peer, &url)));
             let link = self.links.link(peer);
-            link.verified = proofs.acceptor.or(link.verified);
+            link.verified = proofs.verified.or(link.verified);
         }
     }
 
@@ -324,8 +330,8 @@ impl Server {
             return None;
         }
         link.duplicate_check = DuplicateCheck::default();
-        link.is_proven = proofs.acceptor.is_some();
-        link.verified = proofs.acceptor;
+        link.is_proven = proofs.is_acceptor_proven;
+        link.verified = proofs.verified;
         if link.address.mark_reached(&url) && self.links.keeps(peer) {
             self.dir.addresses.insert(peer, text);
         }
@@ -360,7 +366,7 @@ impl Server {
         admitted
             .and_then(|()| acceptor.validate(now, &hello, Some(introduction)))
             .inspect_err(|err| {
-                if proofs.acceptor.is_none() && !self.believes_unproven(now) {
+                if !proofs.is_acceptor_proven && !self.believes_unproven(now) {
                     return;
                 }
                 if err.rejection() == Rejection::DataLost {
@@ -389,7 +395,7 @@ impl Server {
         acceptor.links.incoming.insert(id, incoming);
         acceptor.knows_protection |= self.settings().access.enabled;
         let hello = acceptor.hello_to(id);
-        self.check_proof(now, &hello, proofs.acceptor.is_some())
+        self.check_proof(now, &hello, proofs.is_acceptor_proven)
             .and_then(|()| self.validate(now, &hello, None))
             .inspect(|()| self.knows_protection |= acceptor.settings().access.enabled)
             .inspect_err(|err| {
@@ -466,6 +472,7 @@ impl Server {
             discovery.on_introduction(request.clone());
         }
         let acceptor = site.hosts[host].server_mut()?;
+        self.uses_tls_with(acceptor)?;
         let is_believed =
             acceptor.hello.cluster != self.hello.cluster || acceptor.believes_unproven(now);
         let proofs = self.exchange_proofs(now, acceptor, dialed);

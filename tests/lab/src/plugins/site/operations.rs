@@ -17,6 +17,9 @@ pub const ONLY_OUTAGES_AND_DISKS: u64 = !0b11;
 /// A cluster first gets old if `omitted` has none of these bits: in one of eight seeds.
 const OLD_CLUSTER: u64 = 0b111 << 8;
 
+/// A run ends with a migration to TLS if `omitted` has none of these bits.
+const TLS_MIGRATION: u64 = 0b111 << 11;
+
 /// The longest waits after an operation, in milliseconds. Only the last lets a removal finish.
 const WAITS: [u64; 4] = [300, 1_500, 4_000, 8_000];
 
@@ -88,6 +91,9 @@ impl Site {
         }
         if !is_neighbor_first {
             self.run_neighbor()?;
+        }
+        if omitted & TLS_MIGRATION == 0 {
+            return self.migrate_to_tls();
         }
         self.shrink_to_one_voter()?;
         self.repeat_mistake()
@@ -459,9 +465,10 @@ impl Site {
         let cluster = self.hosts[host].cluster;
         // No node objects to such a cluster, so the operator has to notice it.
         let is_deliberate = cluster.is_some_and(|cluster| self.deliberate.contains(&cluster));
+        let is_unnoticed = is_deliberate || self.runs_unguarded(host);
         let advice = self.hosts[host]
             .advice(self.now)
-            .or(is_deliberate.then_some(Advice::ChooseCluster));
+            .or(is_unnoticed.then_some(Advice::ChooseCluster));
         let advice = advice.filter(|_| self.mode == Mode::Bootstrap)?;
         let others = (0..self.size)
             .filter(|other| *other != host)

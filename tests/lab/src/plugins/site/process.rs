@@ -8,6 +8,7 @@ use super::host::{Host, Process};
 use super::modes;
 use super::proofs::Protection;
 use super::server::Server;
+use super::tls::Tls;
 use futures_util::future::{Either, select};
 use raftwerk_core::Time;
 use raftwerk_node::admission::joining::{Discovery, JoinState};
@@ -266,7 +267,7 @@ impl Running for Driver {
     fn believes_removal(&self) -> bool {
         let now = self.site().now;
         let server = self.server();
-        server.keys.believes_removal(server.situation(now))
+        server.tls == Tls::Only || server.keys.believes_removal(server.situation(now))
     }
 
     async fn is_proven_at(&self, peer: NodeId, url: &str) -> bool {
@@ -282,7 +283,7 @@ impl Running for Driver {
         };
         let proofs = dialer.exchange_proofs(site.now, acceptor, Some((peer, &url)));
         site.counters.add("site.removals_checked", 1);
-        proofs.acceptor.is_some()
+        proofs.is_acceptor_proven
     }
 
     async fn copy_detected(&self) -> bool {

@@ -6,6 +6,7 @@
 
 use super::Site;
 use super::server::{Caller, Server};
+use super::tls::Tls;
 use crate::runner::CheckError;
 use raftwerk_core::{ClusterId, Time};
 use raftwerk_node::access::Secret;
@@ -69,7 +70,17 @@ pub fn seed(bits: u64) -> Secret {
 #[derive(Clone, Copy)]
 pub struct Proofs {
     pub dialer: Proof,
-    pub acceptor: Option<Verified>,
+    pub is_acceptor_proven: bool,
+    pub verified: Option<Verified>,
+}
+
+impl Proofs {
+    /// Both ends have shown a certificate.
+    pub const CERTIFIED: Proofs = Proofs {
+        dialer: Proof::Connection,
+        is_acceptor_proven: true,
+        verified: None,
+    };
 }
 
 impl Server {
@@ -138,6 +149,9 @@ impl Server {
         acceptor: &mut Server,
         dialed: Option<(NodeId, &PeerUrl)>,
     ) -> Proofs {
+        if self.uses_tls_with(acceptor) == Some(true) {
+            return Proofs::CERTIFIED;
+        }
         let situation = acceptor.situation(now);
         let dialed = dialed.filter(|_| acceptor.hello.cluster == self.hello.cluster);
         let (exchange, response, verified) =
@@ -146,7 +160,8 @@ impl Server {
         acceptor.store_keys();
         Proofs {
             dialer,
-            acceptor: verified,
+            is_acceptor_proven: verified.is_some(),
+            verified,
         }
     }
 
@@ -155,7 +170,7 @@ impl Server {
     pub fn query_squatter(&mut self, site: &mut Site, url: &str, unreachable: &BTreeSet<NodeId>) {
         // Constant reports would crowd out the true addresses.
         let is_active = site.security.has_squatter && site.rng.below(8) == 0;
-        if !is_active || self.stance(site.now) != Stance::Strict {
+        if !is_active || self.tls == Tls::Only || self.stance(site.now) != Stance::Strict {
             return;
         }
         let url = PeerUrl::parse(url).expect("the site's URLs are valid");
@@ -175,6 +190,7 @@ impl Server {
             let hello = &server.hello;
             (hello.cluster, hello.node) == (self.hello.cluster, peer)
                 && !is_same_address(&hello.url, &url.to_string())
+                && server.tls != Tls::Only
         };
         let mut servers = site.hosts.iter_mut().filter_map(|host| host.server_mut());
         let Some(acceptor) = servers.find(|server| is_peer(server)) else {
@@ -182,13 +198,16 @@ impl Server {
         };
         let proofs = self.exchange_proofs(now, acceptor, Some((peer, url)));
         site.counters.add("site.relayed_exchanges", 1);
-        if proofs.acceptor.is_some() || proofs.dialer == Proof::Connection {
+        if proofs.is_acceptor_proven || proofs.dialer == Proof::Connection {
             site.security.report(self, "connects through", url);
         }
     }
 
     /// The node has dialed `peer` at an address where no host listens.
     pub fn meet_squatter(&mut self, site: &mut Site, peer: NodeId, url: &PeerUrl) {
+        if self.tls == Tls::Only {
+            return;
+        }
         // Only TLS stops a relay at the address that a member has just left.
         if site.security.has_squatter
             && self.stance(site.now) == Stance::Strict

@@ -18,6 +18,7 @@ use super::server::Caller;
 use crate::runner::CheckError;
 use raftwerk_core::{Entry, EntryBody, Fence, Span};
 use raftwerk_kv::Command;
+use raftwerk_node::admission::joining::has_removed;
 use raftwerk_node::node::MAIN;
 use raftwerk_wire::ids::NodeId;
 
@@ -234,16 +235,48 @@ impl Site {
         }
     }
 
-    /// Nobody guards an absent host's address once all others with a member's data have moved, as
-    /// the manual says. A member that is only stopped guards it when it returns.
+    /// Nobody guards an absent host's address once all others with a member's data have moved or have
+    /// joined later, as the manual says. A member that is only stopped guards it when it returns.
     fn release_if_unguarded(&mut self, host: usize) {
-        let has_moved = |guard: usize| self.unseen_since_move.contains(&(guard, host));
         let others = || (0..self.size).filter(|other| *other != host);
-        let mut guards = others().filter(|other| self.has_member_data(*other));
-        if others().any(has_moved) && guards.all(has_moved) {
+        let mut members = others().filter(|other| self.has_member_data(*other));
+        if others().any(|other| self.unseen_since_move.contains(&(other, host)))
+            && !members.any(|member| self.guards(member, host))
+        {
             self.counters.add("site.addresses_unguarded", 1);
             self.released.insert(self.hosts[host].url.clone());
         }
+    }
+
+    /// Whether a member can vouch that the address of `host` belongs to its cluster.
+    fn guards(&self, member: usize, host: usize) -> bool {
+        let dir = self.hosts[member].directory();
+        let has_never_met =
+            |(id, url)| url == &self.hosts[host].url && !dir.peer_disks.contains_key(id);
+        !self.unseen_since_move.contains(&(member, host))
+            && !dir.addresses.iter().any(has_never_met)
+    }
+
+    /// Whether a host runs another cluster, while every member that guards its address is stopped.
+    pub(super) fn runs_unguarded(&self, host: usize) -> bool {
+        let is_other = self.server(host).is_some() && self.hosts[host].cluster != self.cluster;
+        let others = || (0..self.size).filter(|other| *other != host);
+        let mut members = others().filter(|other| self.has_member_data(*other));
+        is_other
+            && others().any(|other| self.unseen_since_move.contains(&(other, host)))
+            && !members.any(|member| self.server(member).is_some() && self.guards(member, host))
+    }
+
+    /// Whether a removed node has moved, and knows only addresses that the members have left.
+    fn is_stranded(&self, host: usize) -> bool {
+        let (Some(server), Some(leader)) = (self.server(host), self.leader()) else {
+            return false;
+        };
+        let known = server.known_addresses(self.now);
+        let mut members = (0..self.size).filter(|other| self.is_member(*other));
+        has_removed(&leader.status(), server.hello.node)
+            && !leader.known_addresses(self.now).contains(&server.hello.url)
+            && !members.any(|member| known.contains(&self.hosts[member].url))
     }
 
     fn has_member_data(&self, host: usize) -> bool {
@@ -328,7 +361,9 @@ impl Site {
             }
             for &host in &pending {
                 // A node that has its data and its peers' addresses must get back in by itself.
-                let may_need_help = self.has_moved || self.hosts[host].cluster != self.cluster;
+                let may_need_help = self.has_moved
+                    || self.hosts[host].cluster != self.cluster
+                    || self.is_stranded(host);
                 if may_need_help && second.is_multiple_of(ADVICE_SECONDS) {
                     self.follow_advice(host);
                 }

@@ -4,6 +4,7 @@ use super::host::Directory;
 use super::links::Links;
 use super::proofs::{self, Protection};
 use super::requests::Response;
+use super::tls::Tls;
 use super::{STEP, Site};
 use raftwerk_core::{
     Config, Entry, EntryBody, Message, Output as RaftOutput, Raft, Span, Time, View,
@@ -126,6 +127,7 @@ pub struct Server {
     pub acknowledged: Vec<(u64, u64)>,
     pub has_seen_leader: bool,
     pub keys: NodeKeys,
+    pub tls: Tls,
     pub is_new: bool,
     /// Its flags, its log or a peer say that nodes need a proof.
     pub knows_protection: bool,
@@ -189,7 +191,10 @@ impl Server {
         let mut present = BTreeSet::from_iter(dir.addresses.keys().copied());
         present.retain(|peer| !(start.is_joining() && dir.absent.contains(peer)));
         let mut keys = NodeKeys::new(&hello, dir.keyring.clone(), present, proofs::seed(boot));
-        keys.start(&start);
+        let tls = host.tls;
+        if tls != Tls::Only {
+            keys.start(&start);
+        }
         let enables_authentication = |entry: &Entry| matches!(&entry.body, EntryBody::Command(command) if enabling_revision(command).is_some());
         let knows_protection = site.security.protection == Protection::Certificates
             || dir.log.entries.iter().any(enables_authentication);
@@ -243,6 +248,7 @@ impl Server {
             has_seen_leader: false,
             is_new: start.is_new,
             keys,
+            tls,
             knows_protection,
             inbox: Vec::new(),
         });
@@ -354,7 +360,7 @@ impl Server {
         self.run_node(site);
         while self.run_replica(site) {}
         self.has_seen_leader |= self.view().leader().is_some();
-        if self.leads() {
+        if self.leads() && self.tls != Tls::Only {
             self.keys.ensure_key(self.members.as_ref());
             self.store_keys();
         }
