@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use raftwerk_wire::encoding::is_terminal_control;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
+use std::sync::LazyLock;
 
 /// Returns an argument's bytes, optionally decoding base64.
 ///
@@ -38,22 +39,61 @@ pub fn base64_if_binary(bytes: &[u8]) -> Option<String> {
     }
 }
 
-/// Formats bytes on one line, escaping control characters and invalid UTF-8.
-pub fn escape_bytes(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    for chunk in bytes.utf8_chunks() {
-        for ch in chunk.valid().chars() {
-            match ch {
-                '\\' => text.push_str("\\\\"),
-                _ if ch.is_control() => text.extend(ch.escape_default()),
-                _ => text.push(ch),
-            }
+/// The length of `\u{1b}`.
+const MAX_ESCAPE: usize = 6;
+
+/// Each byte's text unless it is part of a longer character, with padding, and that text's length.
+static ESCAPES: LazyLock<[([u8; MAX_ESCAPE], usize); 256]> = LazyLock::new(|| {
+    std::array::from_fn(|byte| {
+        let byte = byte as u8;
+        let mut padded = [0; MAX_ESCAPE];
+        if byte.is_ascii() {
+            let length = write_escaped(byte.into(), &mut padded);
+            return (padded, length);
         }
-        for byte in chunk.invalid() {
-            text.extend(byte.escape_ascii().map(char::from));
+        let text = Vec::from_iter(byte.escape_ascii());
+        padded[..text.len()].copy_from_slice(&text);
+        (padded, text.len())
+    })
+});
+
+/// Formats bytes on one line, escaping control characters and invalid UTF-8.
+pub fn escape_bytes(mut bytes: &[u8]) -> String {
+    // In binary data, a branch on each byte's kind would be mispredicted half of the time.
+    let escapes = &*ESCAPES;
+    let mut text = vec![0; MAX_ESCAPE * bytes.len()];
+    let mut end = 0;
+    while let [first, rest @ ..] = bytes {
+        let pair = u16::from_be_bytes([*first, rest.first().copied().unwrap_or(0)]);
+        let may_start_character = pair & 0xc0c0 == 0xc080;
+        if may_start_character
+            && let Some(chunk) = bytes.utf8_chunks().next()
+            && !chunk.valid().is_empty()
+        {
+            for ch in chunk.valid().chars() {
+                end += write_escaped(ch, &mut text[end..]);
+            }
+            bytes = &bytes[chunk.valid().len()..];
+        } else {
+            let (padded, length) = &escapes[usize::from(*first)];
+            text[end..end + MAX_ESCAPE].copy_from_slice(padded);
+            end += length;
+            bytes = rest;
         }
     }
-    text
+    text.truncate(end);
+    String::from_utf8_lossy_owned(text)
+}
+
+/// Returns how many bytes it has written.
+fn write_escaped(ch: char, text: &mut [u8]) -> usize {
+    if ch != '\\' && !ch.is_control() {
+        return ch.encode_utf8(text).len();
+    }
+    for (byte, escaped) in text.iter_mut().zip(ch.escape_default()) {
+        *byte = escaped as u8;
+    }
+    ch.escape_default().len()
 }
 
 /// Escapes invalid UTF-8, and all control and direction characters except line feeds and tabs. It
@@ -130,6 +170,24 @@ mod tests {
     fn bytes_are_shown_on_one_line() {
         assert_eq!(escape_bytes(b"a\tb\\\n\xffz\x1b"), r"a\tb\\\n\xffz\u{1b}");
         assert_eq!(escape_bytes("\"Zürich\"".as_bytes()), "\"Zürich\"");
+    }
+
+    #[test]
+    fn every_pair_of_bytes_is_escaped_as_its_characters_are() {
+        for pair in (0..=u16::MAX).map(u16::to_be_bytes) {
+            let bytes = [&pair[..], b"\x80\xbf", &pair, "é".as_bytes(), &pair].concat();
+            let mut expected = String::new();
+            for chunk in bytes.utf8_chunks() {
+                for ch in chunk.valid().chars() {
+                    match ch == '\\' || ch.is_control() {
+                        true => expected.extend(ch.escape_default()),
+                        false => expected.push(ch),
+                    }
+                }
+                expected += &chunk.invalid().escape_ascii().to_string();
+            }
+            assert_eq!(escape_bytes(&bytes), expected);
+        }
     }
 
     #[test]
