@@ -90,8 +90,8 @@ fn prefix_delete_writes_batches_even_in_a_full_store() {
         output_of(&cluster, "del p/ --prefix --yes"),
         "deleted 1100 keys\n"
     );
-    // The first page of 1,000 keys takes eight transactions.
-    assert_eq!(revision(&cluster, "p/"), before + 9);
+    // Each page of 1,000 keys takes one transaction.
+    assert_eq!(revision(&cluster, "p/"), before + 2);
 }
 
 #[test]
