@@ -53,12 +53,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// A node runs a replica of the cluster-wide Raft group `main`, and may run replicas of ranges,
 /// each of which is a Raft group of its own. After running range replicas for this long, the loop
 /// yields to the connections and to `main`, whose heartbeats must not be delayed.
 const YIELD_AFTER: Span = Span::millis(1);
+
+/// If input arrives this soon after an iteration, more is probably on its way.
+const BRIEF_SLEEP: Span = Span(100);
+
+/// The loop's timer is postponed only by more than this.
+const MAX_EARLY_WAKEUP: Duration = Duration::from_millis(10);
 
 /// The position of `main` in `EventLoop::groups`.
 const MAIN_POSITION: usize = 0;
@@ -93,6 +99,8 @@ pub struct EventLoop {
     /// The attempts in flight to forward a write that the node made itself, not for a client.
     internal_attempts: BTreeSet<AttemptId>,
     pauses: Pauses,
+    /// The number of events and requests in the current iteration.
+    inputs: usize,
     channels: Channels,
 }
 
@@ -118,6 +126,7 @@ impl EventLoop {
         EventLoop {
             node,
             pauses,
+            inputs: 0,
             groups,
             forwarder: Forwarder::new(&channels.peers, &channels.node.inbox),
             internal_attempts: BTreeSet::new(),
@@ -142,12 +151,15 @@ impl EventLoop {
             // host is suspended.
             let now = clock::now();
             let sleep_for = self.deadline().min(self.pauses.next_check(now)).since(now);
-            // Resetting the timer in every iteration would be expensive, so a pending timer is only
-            // ever moved to an earlier time. One that fires too early costs one empty iteration.
-            // Tokio's timer has a resolution of 1 ms, so a smaller move is not worth a reset.
+            // Setting the timer in every iteration would be expensive. Tokio's timer has a resolution
+            // of 1 ms, so a smaller move is not worth it. One that fires too early costs an empty
+            // iteration, and so would a postponed one, which keeps its place in Tokio's wheel.
             let due = Instant::now() + Duration::from_micros(sleep_for.0);
-            if timer.is_elapsed() || due + Duration::from_millis(1) < timer.deadline() {
-                timer.as_mut().reset(due);
+            if timer.is_elapsed()
+                || due + Duration::from_millis(1) < timer.deadline()
+                || due > timer.deadline() + MAX_EARLY_WAKEUP
+            {
+                timer.set(sleep_until(due));
             }
             if sleep_for.0 > 0 {
                 tokio::select! {
@@ -156,9 +168,13 @@ impl EventLoop {
                     () = &mut timer => {}
                 }
             }
-            // Let connections deliver pending input first, which makes batches larger. Waiting
-            // any longer for a larger ReadIndex round saves no CPU time.
-            yield_now().await;
+            // Under load, let connections deliver pending input first, which makes batches larger.
+            // Waiting any longer for a larger ReadIndex round saves no CPU time. A lone request
+            // would only pay for a poll of the sockets.
+            let had_batch = std::mem::take(&mut self.inputs) > 1;
+            if had_batch || clock::now().since(now) < BRIEF_SLEEP {
+                yield_now().await;
+            }
         }
     }
 
@@ -196,6 +212,7 @@ impl EventLoop {
             // the clock for each idle replica.
             if driver.inbox.has_input() || driver.due <= last_yield {
                 let batch = driver.inbox.take().events;
+                self.inputs += batch.len();
                 self.run_replica(position, batch);
                 unsubmitted.push(position);
                 if let Some(result) = self.groups[position].exit.take() {
@@ -231,6 +248,7 @@ impl EventLoop {
         let mut replica_events = VecDeque::new();
         if self.groups[MAIN_POSITION].inbox.has_input() {
             let input_batch = self.groups[MAIN_POSITION].inbox.take();
+            self.inputs += input_batch.events.len() + input_batch.requests.len();
             for event in input_batch.events {
                 match event {
                     PriorityEvent::Node(input) => self.handle_node_input(now, input),
