@@ -108,7 +108,7 @@ struct Site {
     keeps_size: bool,
     /// The first cluster that was created.
     cluster: Option<ClusterId>,
-    /// When it last had no leader, or a node of another cluster was paused or ran unguarded.
+    /// When it last had no leader, or a node of another cluster was paused.
     undetectable_at: Time,
     /// The key of each acknowledged write, by revision.
     writes: BTreeMap<u64, u64>,
@@ -118,7 +118,9 @@ struct Site {
     released: BTreeSet<String>,
     /// Each host that has moved, paired with each that was absent then and has not connected to it since.
     unseen_since_move: BTreeSet<(usize, usize)>,
-    /// The other clusters that were created at such an address, or have moved. They may serve.
+    /// When each other cluster last ran at an address whose guards were all stopped.
+    unguarded_at: BTreeMap<ClusterId, Time>,
+    /// The other clusters that were created at a released address, or have moved. They may serve.
     deliberate: BTreeSet<ClusterId>,
     /// Nodes of the first cluster may stop, after a recovery, a tried backup or a wipe under `--id`.
     has_superseded: bool,
@@ -175,6 +177,7 @@ impl Site {
             checked_term: Term(0),
             released: BTreeSet::new(),
             unseen_since_move: BTreeSet::new(),
+            unguarded_at: BTreeMap::new(),
             deliberate: BTreeSet::new(),
             has_superseded: false,
             first_disks: BTreeMap::new(),
@@ -192,12 +195,10 @@ impl Site {
         for _ in 0..span.0 / STEP.0 {
             self.now = self.now + STEP;
             let is_hidden = |host: &Host| host.paused_at.is_some() && host.cluster != self.cluster;
-            if self.leader().is_none()
-                || self.hosts.iter().any(is_hidden)
-                || (0..self.size).any(|host| self.runs_unguarded(host))
-            {
+            if self.leader().is_none() || self.hosts.iter().any(is_hidden) {
                 self.undetectable_at = self.now;
             }
+            self.note_unguarded_clusters();
             for index in 0..self.hosts.len() {
                 self.run_host(index)?;
             }

@@ -157,6 +157,8 @@ pub struct Host {
     pub is_copy: bool,
     /// Where the current disk last ran a node. Only the checks know this.
     pub last_url: Option<String>,
+    /// The current disk has run a member at another address. Only the checks know this.
+    pub has_moved: bool,
     /// A neighbor gets writes until it has acknowledged one.
     pub awaits_write: bool,
     /// Its directory at earlier moments.
@@ -221,6 +223,7 @@ impl Host {
         self.stored = Directory::default();
         self.cluster = None;
         self.last_url = None;
+        self.has_moved = false;
     }
 
     pub fn advice(&self, now: Time) -> Option<Advice> {

@@ -68,13 +68,15 @@ impl Site {
             self.checked_term = self.checked_term.max(server.view().term());
         }
         let is_deliberate = self.deliberate.contains(&cluster);
+        let unguarded_at = self.unguarded_at.get(&cluster);
+        let is_unguarded = unguarded_at.is_some_and(|at| self.now.since(*at) <= DETECTION_TIME);
         for (revision, key) in server.acknowledged.drain(..) {
             self.counters.add("site.writes", 1);
             let is_split = match is_first_cluster {
                 true => self.writes.insert(revision, key).is_some(),
                 false => self.now.since(self.undetectable_at) > DETECTION_TIME,
             };
-            if is_split && !is_first_cluster && is_deliberate {
+            if is_split && !is_first_cluster && (is_deliberate || is_unguarded) {
                 self.counters.add("site.exempt_writes", 1);
             } else if is_split {
                 return Err(format!("OneStore: host {index} wrote to a second store").into());
@@ -219,6 +221,7 @@ impl Site {
         };
         if host.cluster == self.cluster {
             self.released.insert(left);
+            self.hosts[index].has_moved = true;
             self.note_absent_hosts(index);
         } else {
             self.deliberate.extend(host.cluster);
@@ -251,10 +254,22 @@ impl Site {
     /// Whether a member can vouch that the address of `host` belongs to its cluster.
     fn guards(&self, member: usize, host: usize) -> bool {
         let dir = self.hosts[member].directory();
-        let has_never_met =
-            |(id, url)| url == &self.hosts[host].url && !dir.peer_disks.contains_key(id);
+        let addresses = dir.addresses.iter();
+        let there = addresses.filter(|(_, url)| **url == self.hosts[host].url);
+        let has_met = Vec::from_iter(there.map(|(id, _)| dir.peer_disks.contains_key(id)));
+        // Without a current member there, it probes the address of a removed one.
         !self.unseen_since_move.contains(&(member, host))
-            && !dir.addresses.iter().any(has_never_met)
+            && (has_met.is_empty() || has_met.contains(&true))
+    }
+
+    pub(super) fn note_unguarded_clusters(&mut self) {
+        for host in 0..self.size {
+            if let Some(cluster) = self.hosts[host].cluster
+                && self.runs_unguarded(host)
+            {
+                self.unguarded_at.insert(cluster, self.now);
+            }
+        }
     }
 
     /// Whether a host runs another cluster, while every member that guards its address is stopped.
@@ -274,7 +289,8 @@ impl Site {
         };
         let known = server.known_addresses(self.now);
         let mut members = (0..self.size).filter(|other| self.is_member(*other));
-        has_removed(&leader.status(), server.hello.node)
+        self.hosts[host].has_moved
+            && has_removed(&leader.status(), server.hello.node)
             && !leader.known_addresses(self.now).contains(&server.hello.url)
             && !members.any(|member| known.contains(&self.hosts[member].url))
     }
