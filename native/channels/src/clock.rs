@@ -6,6 +6,8 @@
 
 use raftwerk_core::Time;
 use rustix::time::{ClockId, clock_gettime};
+use std::time::Duration;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 const CLOCK: ClockId = cfg_select! {
     target_os = "linux" => ClockId::Boottime,
@@ -23,6 +25,16 @@ pub fn now() -> Time {
             .saturating_mul(1_000_000)
             .saturating_add(nanos / 1_000),
     )
+}
+
+/// Ticks at once, and then at each multiple of `period`. Periodic checks that use this wake an idle node
+/// together.
+#[must_use]
+pub fn shared_ticks(period: Duration) -> Interval {
+    let first = Instant::now() - Duration::from_micros(now().0 % period.as_micros() as u64);
+    let mut ticks = interval_at(first, period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    ticks
 }
 
 #[cfg(test)]

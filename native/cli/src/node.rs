@@ -14,7 +14,7 @@ use clap::Args;
 use previous_run::PreviousRun;
 use raftwerk_api::auth::login::supervisor;
 use raftwerk_core::ClusterId;
-use raftwerk_disk::identity::{JOINING_FILE, private};
+use raftwerk_disk::identity::private;
 use raftwerk_disk::ownership::check_writable;
 use raftwerk_disk::volume::has_log;
 use raftwerk_node::admission::{StartError, StartFlags, StartMode, StartPlan};
@@ -160,11 +160,6 @@ impl NodeCommand {
             archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;
-        // A log without an identity file is orphaned: a member has lost that file, and must not join
-        // as a new node. The exception is an interrupted join, which leaves `JOINING_FILE` behind and
-        // can be repeated.
-        let has_orphaned_log =
-            previous.is_none() && has_log(data) && !data.join(JOINING_FILE).exists();
         let identity = previous.as_ref().map(|run| (run.node, run.cluster));
         let state = match read_join_state(data) {
             // Such a node does not depend on the file.
@@ -172,6 +167,10 @@ impl NodeCommand {
             state => state?,
         };
         let state = state.unwrap_or_default();
+        // A log without an identity file is orphaned: a member has lost that file, and must not join
+        // as a new node. The exception is an interrupted join, which has stored its assignment and
+        // can be repeated.
+        let has_orphaned_log = previous.is_none() && has_log(data) && state.assignment.is_none();
         match flags.plan(identity, &state) {
             Ok(StartPlan::Run(id, cluster)) => {
                 options.id = id;

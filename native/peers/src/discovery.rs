@@ -12,6 +12,7 @@
 use super::Peers;
 use crate::seeds::{self, Seed};
 use futures_util::future::join_all;
+use raftwerk_channels::clock::shared_ticks;
 use raftwerk_node::admission::candidate_addresses;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
@@ -19,7 +20,6 @@ use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
 /// The delay before the first round of queries, and the interval for checking connections.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -35,8 +35,10 @@ pub(super) async fn run(peers: Arc<Peers>) {
     let mut unreachable = BTreeSet::new();
     let mut rotation_offset = 0;
     let mut backoff = POLL_INTERVAL;
-    let mut next_round = Instant::now();
+    let mut next_round = None;
+    let mut ticks = shared_ticks(POLL_INTERVAL);
     loop {
+        let now = ticks.tick().await;
         peers.maintain_keys();
         let before = std::mem::replace(&mut unreachable, unreachable_members(&peers));
         add_new_members(&peers, &unreachable);
@@ -44,11 +46,11 @@ pub(super) async fn run(peers: Arc<Peers>) {
             // A member has just disconnected. It usually reconnects quickly, so wait before
             // querying.
             backoff = POLL_INTERVAL;
-            next_round = Instant::now() + POLL_INTERVAL;
+            next_round = Some(now + POLL_INTERVAL);
         }
         // The responses also list the node IDs that were ever used, which must not be reused.
         let should_query = !unreachable.is_empty() || peers.roster.awaits_id_reports();
-        if should_query && Instant::now() >= next_round {
+        if should_query && next_round.is_none_or(|next| now >= next) {
             let urls = peers.known_addresses();
             // Rotate through the URLs, so that successive rounds cover all of them.
             let first = rotation_offset % urls.len().max(1);
@@ -56,10 +58,9 @@ pub(super) async fn run(peers: Arc<Peers>) {
             let round = urls.iter().cycle().skip(first).take(count);
             rotation_offset += URLS_PER_ROUND;
             join_all(round.map(|url| query(&peers, url, &unreachable))).await;
-            next_round = Instant::now() + backoff;
+            next_round = Some(now + backoff);
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
-        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -84,7 +85,8 @@ async fn query(peers: &Arc<Peers>, url: &str, unreachable: &BTreeSet<NodeId>) {
     let (seeds, _) = seeds::resolve(&[url.to_string()], peers.requires_tls()).await;
     let queries = seeds.iter().map(|seed| async move {
         if let Ok(status) = seed.status(&peers.client).await {
-            learn_from(peers, &url_of(seed, &status), status, unreachable);
+            learn_used_ids(peers, &seed.url, &status);
+            learn_addresses(peers, &url_of(seed, &status), &status, unreachable);
         }
     });
     join_all(queries).await;
@@ -120,15 +122,23 @@ fn unreachable_members(peers: &Peers) -> BTreeSet<NodeId> {
     unreachable
 }
 
-/// Learns addresses and used IDs from the status of the node at a URL.
-fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTreeSet<NodeId>) {
+/// Learns the used IDs from the status of the node at `url`.
+fn learn_used_ids(peers: &Peers, url: &PeerUrl, status: &Status) {
+    let link = peers.links.find(status.node);
+    let is_connected_there = link.is_some_and(|link| link.is_up() && link.url() == *url);
+    let is_believed = url.tls || peers.stance().accepts_reported_ids(is_connected_there);
+    if is_believed && status.cluster == peers.hello.cluster.to_string() {
+        let used_ids = status.used_ids.clone();
+        peers.roster.merge_reported_ids(status.node, used_ids);
+    }
+}
+
+/// Learns addresses from the status of the node at a URL.
+fn learn_addresses(peers: &Arc<Peers>, url: &str, status: &Status, unreachable: &BTreeSet<NodeId>) {
     if status.cluster != peers.hello.cluster.to_string() {
         return;
     }
-    peers
-        .roster
-        .merge_reported_ids(status.node, status.used_ids.clone());
-    for (id, mut url) in candidate_addresses(url, &status, unreachable) {
+    for (id, mut url) in candidate_addresses(url, status, unreachable) {
         // A member that is still migrating to TLS advertises `http://`, which will stop working.
         url.tls |= peers.requires_tls();
         match peers.links.find(id) {
@@ -165,7 +175,8 @@ mod tests {
                 used_ids: used_ids.to_vec(),
                 ..Status::default()
             };
-            learn_from(peers, "http://127.0.0.1:1", status, &BTreeSet::new());
+            let url = PeerUrl::parse("https://127.0.0.1:1").unwrap();
+            learn_used_ids(peers, &url, &status);
             peers.roster.awaits_id_reports()
         };
         // This is node 1. Nodes 2 and 3 report the IDs that were ever used, as inclusive intervals.

@@ -9,6 +9,7 @@ use crate::{Peers, handshake, key_sharing};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::http::{HeaderMap, HeaderValue};
+use raftwerk_channels::clock::shared_ticks;
 use raftwerk_channels::node::NodeInput;
 use raftwerk_core::Index;
 use raftwerk_net::client::ClientError;
@@ -20,7 +21,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_util::io::InspectReader;
 
@@ -134,8 +135,7 @@ pub(crate) fn handle_invitation(peers: &Peers, theirs: &Introduction, proof: Pro
 
 /// Probes former members' addresses until the task is aborted. A slow address delays no other.
 pub(crate) async fn probe_former_members(peers: &Arc<Peers>) {
-    let mut ticks = interval(Duration::from_micros(PROBE_INTERVAL.0));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = shared_ticks(Duration::from_micros(PROBE_INTERVAL.0));
     let mut busy_urls = BTreeSet::<String>::new();
     let mut running = FuturesUnordered::new();
     loop {

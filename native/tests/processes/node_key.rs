@@ -316,15 +316,18 @@ fn removed_node_believes_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn impostor_cannot_report_a_removal() {
+async fn impostor_cannot_report_a_removal_or_use_up_the_ids() {
     let cluster = Cluster::reserve_addresses(3);
     let [first, second] = protected_pair(&cluster);
     let mut status: Status = cluster.client(1).try_json("/v1/cluster").await.unwrap();
     status.members.truncate(1);
     status.commit = status.last;
+    let used_ids = std::mem::replace(&mut status.used_ids, vec![[1, 1 << 50]]);
     drop(first);
     let address = cluster.expand("@1");
     report_removal(&address, &status).await;
+    let own: Status = cluster.client(2).try_json("/v1/cluster").await.unwrap();
+    assert_eq!(own.used_ids, used_ids);
 
     // A node that has moved asks its peers before it runs.
     drop(second);

@@ -10,8 +10,8 @@ mod removal;
 mod state;
 
 pub use conflicts::{IdTaken, UrlTaken, check_id, check_url};
-pub(super) use referral::leader_url;
 pub use referral::{Referral, referrals};
+pub(super) use referral::{is_caught_up, leader_url};
 pub(super) use removal::is_former_member;
 pub use removal::{has_removed, is_committed};
 pub use state::{Assignment, JoinState};
@@ -304,13 +304,19 @@ impl Discovery {
                 "found the clusters {first} and {other}: choose one with --cluster"
             ));
         }
-        // Reserving an ID is a write, so only a member that knows a leader can do it. One that does not
-        // list that leader is still catching up. It may list only former members, which give out no key.
-        candidates.retain(|index| leader_url(&members[*index]).is_some());
+        // Reserving an ID is a write, so only a member that knows a leader can do it.
+        candidates.retain(|index| members[*index].leader.is_some());
         if candidates.is_empty() {
             return JoinDecision::Wait(format!(
                 "waits for an id from cluster {first}: it has no leader. If this lasts, start \
                  its members, or {advice}"
+            ));
+        }
+        candidates.retain(|index| is_caught_up(&members[*index]));
+        if candidates.is_empty() {
+            return JoinDecision::Wait(format!(
+                "waits for an id from cluster {first}: no node that responds has caught up with \
+                 the leader. If this lasts, {advice}"
             ));
         }
         let statuses = Vec::from_iter(candidates.iter().map(|index| &members[*index]));
@@ -386,14 +392,16 @@ mod tests {
         round.members.push(Status::default());
         assert_matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader"));
         // The discovered node hears from a leader, but its log is from before that one joined.
-        round.members[0].leader = Some(NodeId(1));
-        assert_matches!(decide(&round), JoinDecision::Wait(_));
-        // Now it has caught up. `RequestId` names it by its index, 0.
-        round.members[0].members.push(MemberStatus {
-            id: NodeId(1),
-            url: "http://leader:7878".to_string(),
+        let member = |id| MemberStatus {
+            id,
             ..MemberStatus::default()
-        });
+        };
+        let status = &mut round.members[0];
+        status.leader = Some(NodeId(1));
+        status.members.push(member(status.node));
+        assert_matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("caught up"));
+        // Now it has caught up. `RequestId` names it by its index, 0.
+        round.members[0].members.push(member(NodeId(1)));
         assert_matches!(decide(&round), JoinDecision::RequestId(members) if members == [0]);
     }
 }

@@ -124,6 +124,13 @@ impl Stance {
         self != Stance::Strict
     }
 
+    /// Whether the used IDs in a status count. An impostor could use up all of them for good, so the
+    /// status must come from where its node is connected.
+    #[must_use]
+    pub fn accepts_reported_ids(self, is_connected_there: bool) -> bool {
+        is_connected_there || self.accepts_unproven()
+    }
+
     /// Whether a node may look for members at the address in a probe. Otherwise any caller could have
     /// itself dialed, and end [`Stance::Undecided`].
     #[must_use]

@@ -15,6 +15,7 @@ use crate::service::groups::GroupRouter;
 use crate::service::local_node::LocalNode;
 use crate::service::ranges::{leaderless_ranges, range_advice};
 use raftwerk_channels::clock;
+use raftwerk_channels::clock::shared_ticks;
 use raftwerk_channels::progress::Progress;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
@@ -31,7 +32,6 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, REPLICAS};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::time::sleep;
 use tracing::{info, warn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -400,8 +400,11 @@ pub async fn monitor(groups: &GroupRouter) {
 async fn publish(main: &GroupHandle) {
     let mut settling = settling::Settling::default();
     let mut logged = Vec::new();
+    let mut ticks = shared_ticks(CHECK_INTERVAL);
+    // The first tick is immediate.
+    ticks.tick().await;
     loop {
-        sleep(CHECK_INTERVAL).await;
+        ticks.tick().await;
         let problems = match status(main).await {
             // Report no changes during a shutdown.
             _ if *main.node.phases.borrow() > ShutdownPhase::Serving => continue,

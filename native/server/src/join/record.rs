@@ -1,4 +1,4 @@
-//! `joining.json`: the [`JoinState`] of a node without `--id`.
+//! `joining.json`: the [`JoinState`] of a node without `--id`, or whose cluster demands a node key.
 
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{JOINING_FILE, read_json, write_json};

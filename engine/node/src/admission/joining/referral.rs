@@ -10,6 +10,13 @@ pub(crate) fn leader_url(status: &Status) -> Option<String> {
     Some(leader.url.clone()).filter(|url| !url.is_empty())
 }
 
+/// Whether `status` lists its own node and that node's leader. A node that is still catching up may
+/// list only former members, or none, and a new node could then get its key from nobody.
+pub(crate) fn is_caught_up(status: &Status) -> bool {
+    let lists = |id| status.members.iter().any(|member| member.id == id);
+    lists(status.node) && status.leader.is_none_or(lists)
+}
+
 /// An address to query in the second half of a round.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Referral {

@@ -91,10 +91,10 @@ impl Lifecycle {
 /// Stores [`JoinState::is_protected`](crate::admission::joining::JoinState::is_protected). A removed
 /// node needs it after it has archived its settings.
 fn record_protection<D: Directory>(dir: &D, is_protected: bool) -> Result<(), D::Error> {
-    let state = dir.join_state()?;
-    let Some(mut state) = state.filter(|state| state.is_protected != is_protected) else {
+    let mut state = dir.join_state()?.unwrap_or_default();
+    if state.is_protected == is_protected {
         return Ok(());
-    };
+    }
     state.is_protected = is_protected;
     dir.store_join_state(&state)
 }

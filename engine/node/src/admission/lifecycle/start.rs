@@ -2,7 +2,7 @@
 
 use super::driver::{Network, Starting};
 use super::{Exit, JOIN_TIMEOUT, Lifecycle, RETRY_DELAY, is_removal_committed, prepare_rejoin};
-use crate::admission::joining::{Assignment, JoinState, check_id, leader_url};
+use crate::admission::joining::{Assignment, JoinState, check_id, is_caught_up, leader_url};
 use crate::admission::{
     Locations, MoveCheck, MoveVerdict, REMOVED, StartPlan, dated_cluster_id, is_same_address,
 };
@@ -206,6 +206,9 @@ impl Lifecycle {
         network: &N,
     ) -> Result<Status, String> {
         let status = network.status(address).await?;
+        if status.cluster == cluster.to_string() && !is_caught_up(&status) {
+            return Err("it is not a member, or has not caught up with its leader".to_string());
+        }
         let applicant = self.applicant(id);
         let Some(taken) = applicant.unconfirmed_conflict(cluster, &self.url, &status) else {
             return Ok(status);
