@@ -28,8 +28,6 @@ pub struct Monitor {
     last_round: Option<Time>,
     alone_since: Option<Time>,
     has_join: bool,
-    /// The last round has found no leader that has removed this node.
-    is_cleared: bool,
     /// A `--join` address has responded as another node of this cluster.
     is_join_confirmed: bool,
     /// The other cluster that was last found through `--join`.
@@ -61,10 +59,6 @@ impl Monitor {
             return Some((join.to_vec(), known));
         }
         self.alone_since = None;
-        // Old copies of removed members may have elected a leader among themselves.
-        if !self.is_cleared {
-            return Some((join.to_vec(), known));
-        }
         if self
             .last_round
             .is_some_and(|last| now.since(last) < SETTLED_INTERVAL)
@@ -117,10 +111,8 @@ impl Monitor {
         if let Some(leader) = peers.find(|status| status.leader == Some(status.node)) {
             self.leader_commit.get_or_insert(leader.commit);
         }
-        let is_remover = |status: &Status| is_peer(status) && has_removed(status, local.node);
-        let remover = all.iter().rposition(is_remover);
-        self.is_cleared = remover.is_none();
-        remover
+        all.iter()
+            .rposition(|status| is_peer(status) && has_removed(status, local.node))
     }
 
     /// What the log and the status should report.

@@ -407,29 +407,10 @@ fn voter_asks_its_leader_until_it_has_caught_up_once() {
     let mut monitor = Monitor::default();
     for (round, (own, is_asked)) in (0..).zip([(4, true), (4, true), (9, false)]) {
         let local = at(1, own);
-        let asked = monitor.addresses(after(5 * round), &local, &[], vec![url(2)]);
+        let asked = monitor.addresses(after(5 * round), &local, &[], Vec::new());
         assert_eq!(asked.unwrap().1, Vec::from_iter(is_asked.then(|| url(2))));
         monitor.on_round(&local, &[], &[at(2, 9 + round)]);
     }
-}
-
-/// Node 2 is an old copy that leads other copies. The real leader has removed it.
-#[test]
-fn leader_asks_everyone_at_first_and_while_its_removal_is_reported() {
-    let mut local = status(OURS, 2);
-    local.members[1].kind = "voter".to_string();
-    let mut remover = status(OURS, 3);
-    remover.leader = Some(NodeId(3));
-    remover.members.remove(1);
-    remover.used_ids = vec![[1, 3]];
-    let mut monitor = Monitor::default();
-    for responses in [vec![remover], Vec::new()] {
-        let asked = monitor.addresses(after(0), &local, &[], vec![url(3)]);
-        assert_eq!(asked.unwrap().1, [url(3)]);
-        monitor.on_round(&local, &[], &responses);
-    }
-    let asked = monitor.addresses(after(0), &local, &[], vec![url(3)]);
-    assert!(asked.unwrap().1.is_empty());
 }
 
 /// No respondent has seen the learner at this node's URL, or has applied the self-healing setting.

@@ -18,7 +18,7 @@ use raftwerk_kv::MAX_OPERATIONS;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{ListPage, WriteResult};
 use raftwerk_wire::encoding::percent_encode;
-use raftwerk_wire::problem::ErrorKind::{AcrossRanges, Denied, NoSpace, TooLarge};
+use raftwerk_wire::problem::ErrorKind::{AcrossRanges, Denied, NoSpace, TooLarge, WrongRange};
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::transaction::{StepResult, Txn, TxnResult};
 use serde_json::json;
@@ -139,12 +139,11 @@ impl Deletion<'_> {
                     .delete_in_transaction(endpoints, &steps, keys.len())
                     .await
                 {
-                    Err(failure) if !can_split_after(&failure) => return Err(failure),
-                    // The other pages may lie within one range.
-                    Err(failure) => {
-                        self.sends_prefixes = failure.server_error == Some(AcrossRanges)
-                    }
                     Ok(()) => return Ok(()),
+                    // A prefix can overlap a range that none of its keys is in. The next may not.
+                    Err(failure) if is_about_ranges(&failure) => {}
+                    Err(failure) if can_split_after(&failure) => self.sends_prefixes = false,
+                    Err(failure) => return Err(failure),
                 }
             }
         }
@@ -241,6 +240,10 @@ fn covering_steps(keys: &[Vec<u8>]) -> Vec<(&[u8], Extent)> {
     }
     steps.dedup();
     steps
+}
+
+fn is_about_ranges(failure: &Failure) -> bool {
+    !failure.outcome_unknown && matches!(failure.server_error, Some(AcrossRanges | WrongRange))
 }
 
 /// Whether a write was rejected as a whole, and its parts may succeed.
