@@ -17,7 +17,7 @@
 //! | `rivals.json`    | The cluster that has stopped this node, and those that never do  |
 //! | `used.json`      | All node IDs ever used, so that none is reused                   |
 //! | `members.json`   | The newest committed membership, in case log and snapshot are lost |
-//! | `joining.json`   | How a node without `--id` obtained its ID                        |
+//! | `joining.json`   | How the node obtained its ID, and whether its peers need a proof |
 //! | `port.json`      | The port of the last run, for the command that `recover` prints  |
 //! | `.tls-flags.json` | Its TLS flags, if it had any                                    |
 //! | `locations.json` | Where this directory, its peers and former members have run      |

@@ -80,11 +80,7 @@ async fn repeat_exchanges(peers: &Arc<Peers>, link: &Link) -> Infallible {
 }
 
 /// Runs an exchange on a connection of its own. Returns `None` if that fails.
-pub(crate) async fn exchange_keys(
-    peers: &Arc<Peers>,
-    peer: NodeId,
-    url: &PeerUrl,
-) -> Option<Outcome> {
+async fn exchange_keys(peers: &Arc<Peers>, peer: NodeId, url: &PeerUrl) -> Option<Outcome> {
     let limit = max_setup_timeout(peers.timing.election_max);
     let exchange = async {
         let (stream, _) = connector::attempt(&peers.client, url, limit).await.ok()?;

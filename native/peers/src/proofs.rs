@@ -5,10 +5,11 @@
 //! response to the challenge is the first frame. 0.11.0 ignores the header, and sends none.
 //! A connection with TLS has no exchange, because both ends have shown a certificate.
 
-use crate::{Peers, introduction};
+use crate::{Peers, connector, introduction};
 use hyper::http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use raftwerk_channels::clock;
+use raftwerk_net::client::Client;
 use raftwerk_node::access::Secret;
 use raftwerk_node::admission::StartState;
 use raftwerk_node::admission::node_key::{
@@ -22,11 +23,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tracing::warn;
 
 /// The header with the opening or the challenge.
 const HEADER: &str = "raftwerk-challenge";
+
+const CHALLENGE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How a node starts with proofs.
 #[derive(Clone, Debug, Default)]
@@ -101,6 +107,29 @@ fn write(message: &impl Serialize, headers: &mut HeaderMap) {
     }
 }
 
+/// Runs an exchange up to the challenge. It needs no running node.
+pub async fn request_challenge(
+    client: &Client,
+    url: &PeerUrl,
+    opening: Opening,
+) -> Option<Exchange> {
+    let exchange = async {
+        let (stream, _) = connector::attempt(client, url, CHALLENGE_TIMEOUT)
+            .await
+            .ok()?;
+        let request = format!("ws://{}/v1/peer", url.authority).into_client_request();
+        let mut request = request.ok()?;
+        write(&opening, request.headers_mut());
+        let upgraded = tokio_tungstenite::client_async(request, stream).await;
+        Some(Exchange {
+            opening,
+            introduction: Vec::new(),
+            challenge: read(upgraded.ok()?.1.headers())?,
+        })
+    };
+    timeout(CHALLENGE_TIMEOUT, exchange).await.ok()?
+}
+
 impl Peers {
     fn situation(&self) -> Situation {
         let options = &self.proofs.options;
@@ -129,12 +158,6 @@ impl Peers {
     #[must_use]
     pub fn believes_removal(&self) -> bool {
         self.requires_tls() || self.proofs.keys.lock().believes_removal(self.situation())
-    }
-
-    /// Whether `peer` proves itself at `url`.
-    pub async fn is_proven_at(self: &Arc<Self>, peer: NodeId, url: &PeerUrl) -> bool {
-        let outcome = crate::key_sharing::exchange_keys(self, peer, url).await;
-        outcome.is_some_and(|outcome| outcome.is_proven)
     }
 
     /// See [`NodeKeys::has_news`].

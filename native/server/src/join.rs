@@ -18,9 +18,11 @@ mod temporary_server;
 
 use crate::options::NodeOptions;
 use raftwerk_channels::error::NodeError;
+use raftwerk_disk::identity::{NODE_KEY_FILE, read_json};
 use raftwerk_node::admission::joining::{JoinState, stands_by};
 use raftwerk_node::admission::lifecycle::Lifecycle;
 use raftwerk_node::admission::lifecycle::driver::Directory;
+use raftwerk_node::admission::node_key::Keyring;
 
 fn lifecycle(options: &NodeOptions, url: String) -> Lifecycle {
     let placement = &options.placement;
@@ -48,6 +50,10 @@ impl<P> Directory for Process<P> {
 
     fn stored_urls(&self) -> Vec<String> {
         address::stored_urls(&self.options.data)
+    }
+
+    fn keyring(&self) -> Option<Keyring> {
+        read_json(&self.options.data.join(NODE_KEY_FILE)).ok()?
     }
 
     fn join_state(&self) -> Result<Option<JoinState>, NodeError> {

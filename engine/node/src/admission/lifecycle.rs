@@ -20,15 +20,15 @@ mod discover;
 pub mod driver;
 mod join;
 mod monitor;
+mod removal;
 mod start;
 
 pub use start::{Start, Stored};
 
-use super::joining::{Referral, is_committed};
-use super::{Applicant, Monitor, StartFlags};
+use super::joining::Referral;
+use super::{Applicant, StartFlags};
 use driver::{Directory, Network, Survey};
 use raftwerk_core::{ClusterId, Span};
-use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
 
 /// How long a new node waits for its cluster to respond.
@@ -125,36 +125,4 @@ async fn follow<N: Network>(network: &N, survey: &mut Survey<N::Address>, referr
             survey.round.members.push(status);
         }
     }
-}
-
-/// Whether `leader` still has a quorum, and has committed a removal. Its status `before` shows the
-/// removal but not the index of that entry, so the whole log as of `before` must be committed.
-async fn is_removal_committed<N: Network>(
-    network: &N,
-    leader: &N::Address,
-    before: &Status,
-) -> bool {
-    if !network.is_ready(leader).await {
-        return false;
-    }
-    // Under load, the commit index always trails the last index. So give the leader time to commit,
-    // and compare its new commit index with the earlier last index.
-    network.sleep(Span(Monitor::INTERVAL.0 / 4)).await;
-    let now = network.status(leader).await;
-    now.is_ok_and(|now| is_committed(before, &now))
-}
-
-/// Stores where to rejoin, and makes the next start archive the data.
-fn prepare_rejoin<D: Directory>(
-    dir: &D,
-    known: Vec<String>,
-    leader: Status,
-) -> Result<(), D::Error> {
-    let mut state = dir.join_state()?.unwrap_or_default();
-    state.remember(known);
-    state.remember(Vec::from_iter(
-        leader.members.into_iter().map(|member| member.url),
-    ));
-    dir.store_join_state(&state)?;
-    dir.schedule_archive()
 }

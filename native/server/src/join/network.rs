@@ -5,14 +5,18 @@ use crate::logging;
 use crate::options::NodeOptions;
 use axum::http::Method;
 use futures_util::future::join_all;
+use raftwerk_api::random_secret;
 use raftwerk_channels::clock;
 use raftwerk_core::{Span, Time};
 use raftwerk_net::client::Client;
 use raftwerk_node::admission::joining::DiscoveryRound;
 use raftwerk_node::admission::lifecycle::driver::{AddError, Network, Survey};
+use raftwerk_node::admission::node_key::{Exchange, Opening};
+use raftwerk_peers::proofs;
 use raftwerk_peers::seeds::{self, Seed, read_status};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
 use std::time::Duration;
 use tracing::{info, warn};
 
@@ -109,6 +113,11 @@ impl Network for Sockets {
             .request(&self.client, Method::GET, "/readyz", &[])
             .await;
         response.is_ok_and(|response| response.status.is_success())
+    }
+
+    async fn request_challenge(&self, url: &PeerUrl, id: NodeId) -> Option<Exchange> {
+        let opening = Opening::one_way(id, &random_secret());
+        proofs::request_challenge(&self.client, url, opening).await
     }
 
     async fn reserve_id(&self, node: &Seed) -> Result<NodeId, String> {

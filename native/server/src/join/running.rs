@@ -12,7 +12,6 @@ use raftwerk_peers::Peers;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -87,13 +86,6 @@ impl Running for Process<Started> {
 
     fn believes_removal(&self) -> bool {
         self.phase.peers.believes_removal()
-    }
-
-    async fn is_proven_at(&self, peer: NodeId, url: &str) -> bool {
-        match PeerUrl::parse(url) {
-            Ok(url) => self.phase.peers.is_proven_at(peer, &url).await,
-            Err(_) => false,
-        }
     }
 
     async fn copy_detected(&self) -> bool {

@@ -1,4 +1,4 @@
-//! What a node without `--id` persists about its cluster.
+//! What a node persists about joining its cluster.
 
 use super::MAX_ADDRESSES;
 use crate::admission::{BootstrapPlan, FormerMember};
@@ -15,7 +15,7 @@ const MAX_EARLIER_IDS: usize = 1_024;
 /// A token is exact as a JSON number.
 const TOKEN_BITS: u32 = 53;
 
-/// The persistent join state of a node without `--id`.
+/// The persistent join state. A node with `--id` uses only the last field.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct JoinState {
     /// A random number that identifies the node until it has an ID.

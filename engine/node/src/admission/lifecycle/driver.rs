@@ -7,11 +7,13 @@
 
 use super::Exit;
 use crate::admission::joining::{Discovery, DiscoveryRound, JoinState};
+use crate::admission::node_key::{Exchange, Keyring};
 use crate::admission::{Introduction, Locations};
 use raftwerk_core::{Span, Time};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -63,6 +65,10 @@ pub trait Network {
     /// `GET /readyz`, which needs a quorum.
     async fn is_ready(&self, node: &Self::Address) -> bool;
 
+    /// Sends an [`Opening::one_way`](crate::admission::node_key::Opening::one_way) of node `id`, and
+    /// receives the challenge.
+    async fn request_challenge(&self, url: &PeerUrl, id: NodeId) -> Option<Exchange>;
+
     /// `POST /v1/cluster/ids`.
     async fn reserve_id(&self, node: &Self::Address) -> Result<NodeId, String>;
 
@@ -78,6 +84,9 @@ pub trait Directory {
 
     /// The stored URLs of its peers.
     fn stored_urls(&self) -> Vec<String>;
+
+    /// Its stored node keys, if it can read any.
+    fn keyring(&self) -> Option<Keyring>;
 
     /// The stored join state, if there is one.
     fn join_state(&self) -> Result<Option<JoinState>, Self::Error>;
@@ -146,9 +155,6 @@ pub trait Running: Directory {
 
     /// Whether it has TLS, or [`believes_removal`](crate::admission::node_key::NodeKeys::believes_removal).
     fn believes_removal(&self) -> bool;
-
-    /// Whether `peer` proves itself at `url`.
-    async fn is_proven_at(&self, peer: NodeId, url: &str) -> bool;
 
     /// Waits until its directory is durably marked as a copy. Returns
     /// [`Locations::is_original_address`].

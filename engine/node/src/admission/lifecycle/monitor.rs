@@ -1,8 +1,9 @@
 //! Runs a [`Monitor`] in rounds, until a running node has lost its ID.
 
 use super::driver::{Directory, Network, Running};
-use super::{Lifecycle, follow, is_removal_committed, prepare_rejoin};
-use crate::admission::joining::{has_removed, leader_url, referrals};
+use super::removal::{self, Evidence};
+use super::{Lifecycle, follow};
+use crate::admission::joining::referrals;
 use crate::admission::{Monitor, REMOVED};
 use futures_util::future::{Either, join, select};
 use raftwerk_core::ClusterId;
@@ -35,7 +36,7 @@ impl Lifecycle {
             Either::Right((leader, _)) => leader,
         };
         if self.flags.rejoins() {
-            return prepare_rejoin(node, node.known_addresses(), leader);
+            return removal::prepare_rejoin(node, node.known_addresses(), leader);
         }
         if node.exclusion().is_none() {
             network.warn(REMOVED);
@@ -78,7 +79,9 @@ impl Lifecycle {
                 let statuses = all.round.members;
                 if let Some(index) = monitor.on_round(&local, &at_join.round.members, &statuses)
                     && let report = (&all.addresses[index], &statuses[index])
-                    && let Some(leader) = confirm_removal(network, node, local.node, report).await
+                    && let evidence = Evidence::for_running(node)
+                    && let Some(leader) =
+                        removal::confirm(network, local.node, report, &evidence).await
                 {
                     return leader;
                 }
@@ -97,29 +100,4 @@ fn record_protection<D: Directory>(dir: &D, is_protected: bool) -> Result<(), D:
     }
     state.is_protected = is_protected;
     dir.store_join_state(&state)
-}
-
-/// Returns the status of a leader that has committed the removal of `id`, which `status` reports.
-async fn confirm_removal<N: Network>(
-    network: &N,
-    node: &impl Running,
-    id: NodeId,
-    (address, status): (&N::Address, &Status),
-) -> Option<Status> {
-    if node.believes_removal() {
-        let is_committed = is_removal_committed(network, address, status).await;
-        return is_committed.then(|| status.clone());
-    }
-    // An impostor at a dead member's address may have written that status.
-    let url = leader_url(status)?;
-    if !node.is_proven_at(status.node, &url).await {
-        return None;
-    }
-    let leader = network.survey(&[url]).await;
-    let mut responses = leader.addresses.iter().zip(leader.round.members);
-    let (address, proven) = responses.find(|(_, proven)| {
-        (&proven.cluster, proven.node) == (&status.cluster, status.node) && has_removed(proven, id)
-    })?;
-    let is_committed = is_removal_committed(network, address, &proven).await;
-    is_committed.then_some(proven)
 }

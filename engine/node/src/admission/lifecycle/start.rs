@@ -1,7 +1,8 @@
 //! What a process does before it runs a node.
 
 use super::driver::{Network, Starting};
-use super::{Exit, JOIN_TIMEOUT, Lifecycle, RETRY_DELAY, is_removal_committed, prepare_rejoin};
+use super::removal::{self, Evidence};
+use super::{Exit, JOIN_TIMEOUT, Lifecycle, RETRY_DELAY};
 use crate::admission::joining::{Assignment, JoinState, check_id, is_caught_up, leader_url};
 use crate::admission::{
     Locations, MoveCheck, MoveVerdict, REMOVED, StartPlan, dated_cluster_id, is_same_address,
@@ -93,6 +94,7 @@ impl Lifecycle {
         };
         let is_protected =
             self.is_protected || host.join_state()?.is_some_and(|state| state.is_protected);
+        let evidence = Evidence::for_starting(is_protected, host);
         host.search(async |network| {
             if locations.is_copy {
                 let reason = format!(
@@ -105,7 +107,7 @@ impl Lifecycle {
                 host.notify_waiting(&reason);
             }
             let leader = loop {
-                let mut survey = network.survey(&check.addresses).await;
+                let survey = network.survey(&check.addresses).await;
                 match check.on_round(network.now(), &survey.round.members) {
                     MoveVerdict::Moved => return Ok(Start::Run),
                     MoveVerdict::Copy => {
@@ -113,13 +115,10 @@ impl Lifecycle {
                         host.store_locations(&locations)?;
                         return Err(self.exit_as_copy(identity, host).into());
                     }
-                    // Only a running node can demand the leader's proof.
-                    MoveVerdict::Removed(_) if is_protected && !locations.is_copy => {
-                        return Ok(Start::Run);
-                    }
                     MoveVerdict::Removed(index) => {
-                        let leader = survey.round.members.swap_remove(index);
-                        if is_removal_committed(network, &survey.addresses[index], &leader).await {
+                        let report = (&survey.addresses[index], &survey.round.members[index]);
+                        let leader = removal::confirm(network, identity.0, report, &evidence);
+                        if let Some(leader) = leader.await {
                             break leader;
                         }
                     }
@@ -130,7 +129,7 @@ impl Lifecycle {
             if !locations.is_copy && !self.flags.rejoins() {
                 return Err(Exit::Data(REMOVED.to_string()).into());
             }
-            prepare_rejoin(host, check.addresses, leader)?;
+            removal::prepare_rejoin(host, check.addresses, leader)?;
             Ok(Start::Rejoin)
         })
         .await

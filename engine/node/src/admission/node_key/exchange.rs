@@ -43,6 +43,19 @@ pub struct Opening {
     pub(super) nonce: Tag,
 }
 
+impl Opening {
+    /// Begins an exchange that ends with the challenge: see [`Keyring::recognizes`](super::Keyring::recognizes).
+    #[must_use]
+    pub fn one_way(node: NodeId, random: &Secret) -> Opening {
+        Opening {
+            node,
+            is_protected: true,
+            purpose: Purpose::Keys,
+            nonce: Tag::truncate(&random.0),
+        }
+    }
+}
+
 /// The acceptor's message.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Challenge {

@@ -1,6 +1,8 @@
 //! What a node stores about its keys.
 
+use super::exchange::{Exchange, Role, is_signed};
 use crate::access::Secret;
+use crate::admission::is_same_address;
 use crate::used_ids::UsedIds;
 use raftwerk_wire::ids::NodeId;
 use serde::{Deserialize, Serialize};
@@ -35,6 +37,18 @@ impl Keyring {
     #[must_use]
     pub fn has_key(&self) -> bool {
         !self.keys.is_empty()
+    }
+
+    /// Whether the challenge that came from `url` proves that `peer` runs there. A relay at another
+    /// address cannot change the URL in it.
+    #[must_use]
+    pub fn recognizes(&self, exchange: &Exchange, peer: NodeId, url: &str) -> bool {
+        let challenge = &exchange.challenge;
+        let text = exchange.text(&self.cluster, Role::Acceptor);
+        let is_shared = |key| is_signed(key, &text, &challenge.proofs);
+        challenge.node == peer
+            && is_same_address(&challenge.url, url)
+            && self.keys.iter().any(is_shared)
     }
 
     /// Adds another node's keys and holders. Returns whether anything was new.

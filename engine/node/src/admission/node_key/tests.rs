@@ -322,6 +322,24 @@ fn joining_node_that_reaches_only_absent_peers_reports_it() {
 }
 
 #[test]
+fn keyring_recognizes_only_a_member_at_its_own_address() {
+    let (mut first, second) = pair();
+    let opening = Opening::one_way(NodeId(2), &Secret([1; 32]));
+    let exchange = first.challenge(PROTECTED, opening, &[]);
+    let recognizes = |exchange, id, url| second.keyring.recognizes(exchange, NodeId(id), url);
+    assert!(recognizes(&exchange, 1, "http://node:1"));
+    assert!(!recognizes(&exchange, 3, "http://node:1"));
+    assert!(!recognizes(&exchange, 1, "http://relay:1"));
+    let replayed = Exchange {
+        opening: Opening::one_way(NodeId(2), &Secret([2; 32])),
+        ..exchange.clone()
+    };
+    assert!(!recognizes(&replayed, 1, "http://node:1"));
+    let forged = creator(1, 9).challenge(PROTECTED, opening, &[]);
+    assert!(!recognizes(&forged, 1, "http://node:1"));
+}
+
+#[test]
 fn node_that_has_joined_creates_no_key_after_a_restart() {
     let state = |has_no_history| StartState {
         is_new: false,

@@ -14,11 +14,11 @@ use raftwerk_core::Time;
 use raftwerk_node::admission::joining::{Discovery, JoinState};
 use raftwerk_node::admission::lifecycle::driver::{Directory, Running, Starting};
 use raftwerk_node::admission::lifecycle::{Exit, Lifecycle, Start, Stored};
+use raftwerk_node::admission::node_key::Keyring;
 use raftwerk_node::admission::{Introduction, Locations, join_request};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::peer_url::PeerUrl;
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeSet;
 use std::future::{pending, poll_fn};
@@ -146,7 +146,8 @@ impl Driver {
             url: host.url.clone(),
             join: host.command.join(),
             expect: host.command.expect(),
-            is_protected: site.security.protection == Protection::Certificates,
+            is_protected: site.security.protection == Protection::Certificates
+                && host.tls != Tls::Only,
             ..Lifecycle::default()
         };
         let stored = dir.identity.map(|identity| Stored {
@@ -184,6 +185,10 @@ impl Directory for Driver {
 
     fn stored_urls(&self) -> Vec<String> {
         self.host().directory().stored_urls()
+    }
+
+    fn keyring(&self) -> Option<Keyring> {
+        self.host().directory().keyring.clone()
     }
 
     fn join_state(&self) -> Result<Option<JoinState>, Exit> {
@@ -268,22 +273,6 @@ impl Running for Driver {
         let now = self.site().now;
         let server = self.server();
         server.tls == Tls::Only || server.keys.believes_removal(server.situation(now))
-    }
-
-    async fn is_proven_at(&self, peer: NodeId, url: &str) -> bool {
-        let (Some(host), Ok(url)) = (self.reach(url).await, PeerUrl::parse(url)) else {
-            return false;
-        };
-        let site = &mut *self.site();
-        let Ok([own, other]) = site.hosts.get_disjoint_mut([self.index, host]) else {
-            return false;
-        };
-        let (Some(dialer), Some(acceptor)) = (own.server_mut(), other.server_mut()) else {
-            return false;
-        };
-        let proofs = dialer.exchange_proofs(site.now, acceptor, Some((peer, &url)));
-        site.counters.add("site.removals_checked", 1);
-        proofs.is_acceptor_proven
     }
 
     async fn copy_detected(&self) -> bool {

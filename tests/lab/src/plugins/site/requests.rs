@@ -1,18 +1,21 @@
 //! Carries a lifecycle's requests to other hosts, with delays and losses, and serves them there.
 
 use super::process::Driver;
+use super::proofs;
 use super::server::{Caller, Server};
 use super::{STEP, Site};
 use futures_util::future::join_all;
 use raftwerk_core::{Outcome, ReadPath, Span, Time};
 use raftwerk_node::admission::joining::DiscoveryRound;
 use raftwerk_node::admission::lifecycle::driver::{AddError, Network, Survey};
+use raftwerk_node::admission::node_key::{Exchange, Opening};
 use raftwerk_node::forward::RetryWindow;
 use raftwerk_node::members::MembershipError;
 use raftwerk_node::node::{Call, Input, MAIN};
 use raftwerk_node::{AdminOutcome, ReadSubject, ReplicaRequest};
 use raftwerk_wire::client::{ChangeRequest, MemberChange, Status};
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -162,6 +165,16 @@ impl Network for Driver {
                 .handle(now, Input::Call(call, Caller::Probe(response)));
         });
         response.await == Some(true)
+    }
+
+    async fn request_challenge(&self, url: &PeerUrl, id: NodeId) -> Option<Exchange> {
+        let host = self.reach(&url.to_string()).await?;
+        let site = &mut *self.site();
+        site.counters.add("site.removals_checked", 1);
+        let opening = Opening::one_way(id, &proofs::seed(site.rng.bits()));
+        let acceptor = site.hosts[host].server_mut()?;
+        let situation = acceptor.situation(site.now);
+        Some(acceptor.keys.challenge(situation, opening, &[]))
     }
 
     async fn reserve_id(&self, url: &String) -> Result<NodeId, String> {
