@@ -36,6 +36,7 @@ fn lifecycle(options: &NodeOptions, url: String) -> Lifecycle {
         expect: placement.expect,
         stands_by: stands_by(placement.expect, placement.keep_size, placement.preemptible),
         is_protected: options.tls.require_client_cert && !options.listen_tls,
+        waives_node_key: options.listen_tls || options.api.trusted_network,
     }
 }
 

@@ -58,6 +58,8 @@ pub struct Lifecycle {
     pub stands_by: bool,
     /// Its clients need a certificate, but its peers do not, because `--listen` has no TLS.
     pub is_protected: bool,
+    /// It has TLS or `--trusted-network`, whatever an earlier run has recorded.
+    pub waives_node_key: bool,
 }
 
 /// Why the process must exit.

@@ -19,6 +19,8 @@
 //! than it has dialed, and vouches only for its introduction ([`Proof::Introduction`]). It does the
 //! same if the impostor has reported that the live member moved, because the URLs then differ.
 //!
+//! A node that is told of its removal checks only the leader's challenge ([`Keyring::recognizes`]).
+//!
 //! A request that shares a connection with others carries [`Verified::request_proof`] instead. That
 //! is valid only for one run of its receiver, and opens no connection.
 //!

@@ -18,11 +18,13 @@ pub(super) enum Evidence {
 }
 
 impl Evidence {
-    /// A node without a key has no data to lose.
-    pub fn for_starting(is_protected: bool, dir: &impl Directory) -> Evidence {
-        match dir.keyring().filter(Keyring::has_key) {
-            Some(keyring) if is_protected => Evidence::Proof(Some(keyring)),
-            _ => Evidence::Status,
+    /// `keyring` is `None` if the file is missing or corrupt.
+    pub fn for_starting(needs_proof: bool, keyring: Option<Keyring>) -> Evidence {
+        // Such a node has never been sent any data.
+        let awaits_key = keyring.as_ref().is_some_and(|keyring| !keyring.has_key());
+        match needs_proof && !awaits_key {
+            true => Evidence::Proof(keyring),
+            false => Evidence::Status,
         }
     }
 
@@ -96,4 +98,18 @@ pub(super) fn prepare_rejoin<D: Directory>(
     ));
     dir.store_join_state(&state)?;
     dir.schedule_archive()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_that_awaits_its_key_needs_no_proof() {
+        let needs_proof =
+            |keyring| matches!(Evidence::for_starting(true, keyring), Evidence::Proof(_));
+        let empty = r#"{"cluster":"7","keys":[],"holders":[],"partners":[]}"#;
+        assert!(!needs_proof(Some(serde_json::from_str(empty).unwrap())));
+        assert!(needs_proof(None));
+    }
 }

@@ -94,12 +94,20 @@ impl Lifecycle {
         };
         let is_protected =
             self.is_protected || host.join_state()?.is_some_and(|state| state.is_protected);
-        let evidence = Evidence::for_starting(is_protected, host);
+        let evidence =
+            Evidence::for_starting(is_protected && !self.waives_node_key, host.keyring());
         host.search(async |network| {
             if locations.is_copy {
+                let lacks_key = match evidence {
+                    Evidence::Status => "",
+                    Evidence::Proof(_) => {
+                        " If the node key was replaced or lost, or the leader runs 0.11.0, stop \
+                         this node, move its data directory aside, and start it with --join."
+                    }
+                };
                 let reason = format!(
-                    "{}. It waits for a leader, to rejoin under a new ID. If the cluster has \
-                     permanently lost its quorum, it needs `raftwerk recover`",
+                    "{}. It waits for a leader, to rejoin under a new ID.{lacks_key} If the cluster \
+                     has permanently lost its quorum, it needs `raftwerk recover`",
                     self.describe_copy(identity)
                 );
                 network.warn(&reason);

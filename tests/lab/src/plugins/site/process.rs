@@ -148,6 +148,7 @@ impl Driver {
             expect: host.command.expect(),
             is_protected: site.security.protection == Protection::Certificates
                 && host.tls != Tls::Only,
+            waives_node_key: host.tls == Tls::Only,
             ..Lifecycle::default()
         };
         let stored = dir.identity.map(|identity| Stored {
