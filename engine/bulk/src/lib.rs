@@ -46,7 +46,7 @@ pub use file::{
 pub use neighbor::find_neighbor;
 pub use plan::{Change, Kind, Operation, Plan, Selection, plan};
 pub use read::{Found, Stored};
-pub use requests::{conditional_write, delete, delete_prefix};
+pub use requests::conditional_write;
 pub use transport::{Phase, Progress, Request, Response, Transport};
 pub use verify::{Drift, verify};
 

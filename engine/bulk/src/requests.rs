@@ -41,8 +41,6 @@ pub fn put(key: &[u8], value: &[u8], lease: Option<i64>) -> Step {
     }
 }
 
-/// The operation that deletes a key.
-#[must_use]
 pub fn delete(key: &[u8]) -> Step {
     Step::Delete {
         key: String::new(),
@@ -50,8 +48,6 @@ pub fn delete(key: &[u8]) -> Step {
     }
 }
 
-/// The operation that deletes all keys with a prefix.
-#[must_use]
 pub fn delete_prefix(prefix: &[u8]) -> Step {
     Step::DeletePrefix {
         prefix: None,

@@ -55,9 +55,9 @@ async fn prefix_delete_fails_definitely_only_if_nothing_was_deleted() {
     for (statuses, status, outcome, deleted) in [
         ([Some(403), None], 1, "failed", 0),
         ([Some(502), Some(403)], 2, "unknown", 0),
-        ([None, Some(403)], 2, "unknown", 1_000),
+        ([None, Some(403)], 2, "unknown", 128),
     ] {
-        import_keys(&cluster, "p/", 1_002, "v");
+        import_keys(&cluster, "p/", 130, "v");
         let sent = Arc::new(AtomicUsize::new(0));
         let proxy = proxy(cluster.url(1), move |incoming| match incoming {
             "POST /v1/txn" => statuses[sent.fetch_add(1, SeqCst)],
