@@ -19,10 +19,10 @@
 //! than it has dialed, and vouches only for its introduction ([`Proof::Introduction`]). It does the
 //! same if the impostor has reported that the live member moved, because the URLs then differ.
 //!
-//! A node that is told of its removal checks only the leader's challenge ([`Keyring::recognizes`]).
-//!
 //! A request that shares a connection with others carries [`Verified::request_proof`] instead. That
 //! is valid only for one run of its receiver, and opens no connection.
+//!
+//! A node that is told of its removal checks only the leader's challenge ([`Keyring::recognizes`]).
 //!
 //! # How a member gets a key
 //!
@@ -126,7 +126,7 @@ impl Stance {
         self != Stance::Strict
     }
 
-    /// Whether the used IDs in a status count. An impostor could use up all of them for good, so the
+    /// Whether the used IDs in a status count. An impostor could use up all of them permanently, so the
     /// status must come from where its node is connected.
     #[must_use]
     pub fn accepts_reported_ids(self, is_connected_there: bool) -> bool {

@@ -20,7 +20,7 @@ pub(super) enum Evidence {
 impl Evidence {
     /// `keyring` is `None` if the file is missing or corrupt.
     pub fn for_starting(needs_proof: bool, keyring: Option<Keyring>) -> Evidence {
-        // Such a node has never been sent any data.
+        // A node that still awaits its first key can check no proof.
         let awaits_key = keyring.as_ref().is_some_and(|keyring| !keyring.has_key());
         match needs_proof && !awaits_key {
             true => Evidence::Proof(keyring),
