@@ -72,6 +72,11 @@ impl Suite {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let threads = cores as u64 * per_core.unwrap_or(1);
         cargo.env("RUST_TEST_THREADS", threads.to_string());
+        // A node does its large operations at a lower priority, so the nodes of other tests would
+        // starve them. At the lowest priority, all threads are equal.
+        if per_core.is_some() {
+            cargo.args(["--config", r#"target."cfg(unix)".runner="nice -n 19""#]);
+        }
         cargo.arg("--");
         Ok(cargo)
     }

@@ -26,6 +26,7 @@ impl Running {
         Running { child, lines }
     }
 
+    #[track_caller]
     pub fn line(&self) -> String {
         self.lines.recv_timeout(TIMEOUT).expect("another line")
     }

@@ -18,9 +18,10 @@ async fn start() -> (Cluster, [u64; 3], u64) {
     let replicas = &view.map.named("low").unwrap().replicas;
     let nodes = [0, 1, 2].map(|index| replicas[index].node.0);
     for (node, group) in [(nodes[0], "low"), (nodes[1], "main")] {
-        cluster
-            .run(1, &format!("transfer {node} --range {group}"))
-            .unwrap();
+        // The outcome is unknown if node 1 learns of the new leader before the old one responds.
+        let line = format!("transfer {node} --range {group}");
+        let is_transferred = async || cluster.run(1, &line).is_ok();
+        wait_for("leadership is transferred", is_transferred).await;
     }
     (cluster, nodes, non_replica_node(&view, "low"))
 }
