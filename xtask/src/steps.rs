@@ -178,9 +178,11 @@ pub const STEPS: &[Step] = &[
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
         |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]).timing_sensitive(),
     step("sweeps", When::Default, "property tests of the core and the store, the lab's tests, and the simulator tests that run many seeds",
-        |workspace| run_all([cargo(workspace, "test --no-fail-fast -p raftwerk-lab").map(drop), run_suites(workspace, &SWEEPS).map(drop)])).running(&SWEEPS),
-    step("sim-smoke", When::Default, "a few simulation runs of the main profiles", |workspace| {
+        sweeps).running(&SWEEPS),
+    step("sim-smoke", When::Default, "a few simulation runs of every profile", |workspace| {
         simulate(workspace, "--seeds 20")?;
+        simulate(workspace, "--profile all --first 20 --seeds 3")?;
+        simulate(workspace, "--profile joining --seeds 20")?;
         simulate(workspace, "--profile adaptive --seeds 10")?;
         simulate(workspace, "--profile slow --seeds 200")?;
         simulate(workspace, "--profile majority-returns --seeds 200")?;
@@ -202,7 +204,7 @@ pub const STEPS: &[Step] = &[
         .running(&[BROWSER]).building(browser::build).timing_sensitive(),
     step("ui-release", When::All, "the release web UI builds and starts", browser::test_release_build)
         .running(&[BROWSER]).building(browser::build_release).timing_sensitive(),
-    step("simulator", When::All, "the core, simulator and lab tests, built with mutants",
+    step("simulator", When::All, "the core, simulator and lab tests, built with mutants, and each profile's coverage",
         |workspace| cargo(workspace, &format!("{} --no-fail-fast", mutation::cargo_test_args()))).needing(&[&[setup::UNIX]]),
     step("mutation", When::All, "mutation tests: the core's tests and the simulator catch every mutant",
         |workspace| {
@@ -362,6 +364,13 @@ fn cargo(workspace: &Workspace, line: &str) -> Result<Outcome> {
 
 fn run_suites(workspace: &Workspace, suites: &[Suite]) -> Result<Outcome> {
     run_all(suites.iter().map(|suite| suite.run(workspace, &[])))
+}
+
+/// Leaves the profiles' coverage to the `simulator` step, because it needs hundreds of long runs.
+fn sweeps(workspace: &Workspace) -> Result<Outcome> {
+    let lab = cargo(workspace, "test --no-fail-fast -p raftwerk-lab").map(drop);
+    let suites = SWEEPS.map(|suite| suite.run(workspace, &["--skip", "profiles::"]));
+    run_all([lab].into_iter().chain(suites))
 }
 
 /// Runs every check even if one fails, and then returns the first error.
