@@ -60,9 +60,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// yields to the connections and to `main`, whose heartbeats must not be delayed.
 const YIELD_AFTER: Span = Span::millis(1);
 
-/// If input arrives this soon after an iteration, more is probably on its way.
-const BRIEF_SLEEP: Span = Span(100);
-
 /// The loop's timer is postponed only by more than this.
 const MAX_EARLY_WAKEUP: Duration = Duration::from_millis(10);
 
@@ -99,8 +96,6 @@ pub struct EventLoop {
     /// The attempts in flight to forward a write that the node made itself, not for a client.
     internal_attempts: BTreeSet<AttemptId>,
     pauses: Pauses,
-    /// The number of events and requests in the current iteration.
-    inputs: usize,
     channels: Channels,
 }
 
@@ -126,7 +121,6 @@ impl EventLoop {
         EventLoop {
             node,
             pauses,
-            inputs: 0,
             groups,
             forwarder: Forwarder::new(&channels.peers, &channels.node.inbox),
             internal_attempts: BTreeSet::new(),
@@ -168,13 +162,10 @@ impl EventLoop {
                     () = &mut timer => {}
                 }
             }
-            // Under load, let connections deliver pending input first, which makes batches larger.
-            // Waiting any longer for a larger ReadIndex round saves no CPU time. A lone request
-            // would only pay for a poll of the sockets.
-            let had_batch = std::mem::take(&mut self.inputs) > 1;
-            if had_batch || clock::now().since(now) < BRIEF_SLEEP {
-                yield_now().await;
-            }
+            // Let connections deliver pending input first, which makes batches larger. Waiting any
+            // longer for a larger ReadIndex round saves no CPU time. Neither does skipping this after
+            // a lone request, which makes batches smaller under load.
+            yield_now().await;
         }
     }
 
@@ -212,7 +203,6 @@ impl EventLoop {
             // the clock for each idle replica.
             if driver.inbox.has_input() || driver.due <= last_yield {
                 let batch = driver.inbox.take().events;
-                self.inputs += batch.len();
                 self.run_replica(position, batch);
                 unsubmitted.push(position);
                 if let Some(result) = self.groups[position].exit.take() {
@@ -248,7 +238,6 @@ impl EventLoop {
         let mut replica_events = VecDeque::new();
         if self.groups[MAIN_POSITION].inbox.has_input() {
             let input_batch = self.groups[MAIN_POSITION].inbox.take();
-            self.inputs += input_batch.events.len() + input_batch.requests.len();
             for event in input_batch.events {
                 match event {
                     PriorityEvent::Node(input) => self.handle_node_input(now, input),
