@@ -2,6 +2,7 @@
 
 use crate::data::fill;
 use crate::history::leader;
+use crate::playground::helpers::NEXT_PAINT;
 use anyhow::{Result, ensure};
 use raftwerk_launcher::Cluster;
 use raftwerk_tests::{Browser, Viewport, binary, cli, cluster, until};
@@ -247,6 +248,8 @@ async fn nothing_of_a_login_outlasts_it() -> Result<()> {
     }
     browser.click("#tab-cluster").await?;
     browser.wait_for_text("[data-label='1']", "leader").await?;
+    // A click goes to a position, so let the stage finish its layout first.
+    browser.script(NEXT_PAINT).await?;
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
     browser.wait_for_text(".feed", "You wrote demo/x").await?;
