@@ -315,6 +315,27 @@ fn removed_node_believes_its_leader() {
     assert!(state.contains("is_protected"), "{state}");
 }
 
+#[test]
+fn copy_without_a_key_believes_its_removal_only_on_a_trusted_network() {
+    const COPY: &str = "node --data n3 --listen @3 --join @1";
+    let cluster = Cluster::reserve_addresses(3);
+    let [_first, second] = protected_pair(&cluster);
+    // This may fail for a temporary file, which the copy does not need.
+    cluster.command_line("cp", "-a n2 n3").output().unwrap();
+    let rejected = cluster.spawn(3, COPY);
+    cluster.expect_log(3, "this data directory was copied");
+    drop(rejected);
+    fs::remove_file(cluster.directory().join("n3").join(NODE_KEY_FILE)).unwrap();
+    as_root(&cluster, 1, "member remove 2", SUCCESS);
+    drop(second);
+
+    let waiting = cluster.spawn(3, COPY);
+    cluster.expect_log(3, "If the node key was replaced or lost");
+    drop(waiting);
+    let _trusting = cluster.spawn(3, &format!("{COPY} --trusted-network"));
+    cluster.expect_log(3, "root must run `raftwerk member add");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn impostor_cannot_report_a_removal_or_use_up_the_ids() {
     let cluster = Cluster::reserve_addresses(3);
