@@ -8,7 +8,7 @@
 //!
 //! [package.metadata.test.network]
 //! requires = ["linux", "dig"]   # see `Need::named`
-//! threads-per-core = 2          # for tests that mostly wait; the default is 1
+//! threads-per-core = 2          # for tests that mostly wait, which then run under `nice`
 //! ```
 
 use std::num::NonZero;
