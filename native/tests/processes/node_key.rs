@@ -315,19 +315,23 @@ fn removed_node_believes_its_leader() {
     assert!(state.contains("is_protected"), "{state}");
 }
 
-#[test]
-fn copy_without_a_key_believes_its_removal_only_on_a_trusted_network() {
-    const COPY: &str = "node --data n3 --listen @3 --join @1";
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_without_a_key_believes_its_removal_only_on_a_trusted_network() {
+    // A copy rejoins only at the address of its original.
+    const COPY: &str = "node --data n3 --listen @2 --join @1";
     let cluster = Cluster::reserve_addresses(3);
     let [_first, second] = protected_pair(&cluster);
+    let state = cluster.directory().join("n2").join(JOINING_FILE);
+    let is_recorded = async || fs::read_to_string(&state).unwrap().contains("is_protected");
+    wait_for("node 2 records that it needs proofs", is_recorded).await;
     // This may fail for a temporary file, which the copy does not need.
     cluster.command_line("cp", "-a n2 n3").output().unwrap();
-    let rejected = cluster.spawn(3, COPY);
+    let rejected = cluster.spawn(3, "node --data n3 --listen @3");
     cluster.expect_log(3, "this data directory was copied");
     drop(rejected);
     fs::remove_file(cluster.directory().join("n3").join(NODE_KEY_FILE)).unwrap();
-    as_root(&cluster, 1, "member remove 2", SUCCESS);
     drop(second);
+    as_root(&cluster, 1, "member remove 2", SUCCESS);
 
     let waiting = cluster.spawn(3, COPY);
     cluster.expect_log(3, "If the node key was replaced or lost");
