@@ -53,7 +53,7 @@ def switchover(cluster, **login):
     assert not b.attempt_to_acquire_leader()
     assert a.update_leader(sees_primary(a, "a"), 1234)
     sees(b, lambda view: view.status.last_lsn == 1234)
-    assert b.manual_failover("a", "b")
+    assert b.manual_failover("a", "b", site=None)
     assert a.delete_leader(sees(a, lambda view: view.failover).leader)
     sees_primary(b, None)
     assert b.attempt_to_acquire_leader()
