@@ -154,6 +154,7 @@ pub enum AccessChange {
         #[cfg_attr(feature = "openapi", schema(min_length = 1))]
         prefix: String,
         /// The limit.
+        #[cfg_attr(feature = "openapi", schema(format = "uint64"))]
         bytes: u64,
     },
     /// Remove the byte limit of a prefix.
@@ -168,6 +169,7 @@ pub enum AccessChange {
         /// Role name.
         role: String,
         /// The limit.
+        #[cfg_attr(feature = "openapi", schema(format = "uint64"))]
         watches: u64,
     },
     /// Remove the watch limit of a role.
