@@ -12,6 +12,7 @@ use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -54,16 +55,21 @@ pub fn expect_closed(cluster: &Cluster, node: u64) {
     }
 }
 
+/// Waits until the keyring in `directory` says that nodes 1 to `last` have a key.
+pub async fn wait_for_keys(directory: &Path, last: u64) {
+    let knows_all = async || {
+        let keyring = fs::read_to_string(directory.join(NODE_KEY_FILE)).unwrap();
+        keyring.contains(&format!(r#""holders":[[1,{last}]]"#))
+    };
+    wait_for("the nodes have exchanged keys", knows_all).await;
+}
+
 /// Three nodes, each of which has the keys of all.
 async fn three_nodes(flags: &[&str]) -> Cluster {
     let cluster = Cluster::start(3, &[&STABLE_TIMING, flags].concat());
     cluster.leader().await;
     for node in cluster.ids() {
-        let knows_all = async || {
-            let keyring = fs::read_to_string(cluster.data(node).join(NODE_KEY_FILE)).unwrap();
-            keyring.contains(r#""holders":[[1,3]]"#)
-        };
-        wait_for("the nodes have exchanged keys", knows_all).await;
+        wait_for_keys(&cluster.data(node), 3).await;
     }
     cluster
 }

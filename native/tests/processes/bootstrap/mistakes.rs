@@ -4,6 +4,7 @@
 use super::{FAST_REPLACEMENT, SUCCESS, node, start, three_voters};
 use crate::common::members::{Learners, Voters, wait_for_members};
 use crate::common::{Cluster, wait_for};
+use crate::node_key::wait_for_keys;
 use raftwerk_launcher::Signal;
 
 #[tokio::test]
@@ -154,6 +155,8 @@ async fn request_is_not_forwarded_to_an_address_that_the_leader_has_left() {
     let nodes = [1, 2].map(|n| start(&cluster, n, ""));
     wait_for_members(&cluster, 2, Voters(&[1]), Learners(&[2])).await;
     cluster.expect_cli("put city Basel --endpoint @2", SUCCESS);
+    // A restarted node without a key accepts no leader before it has reached a member.
+    wait_for_keys(&cluster.directory().join("n2"), 2).await;
     drop(nodes);
     let _other = node(
         &cluster,
