@@ -20,6 +20,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The delay before the first round of queries, and the interval for checking connections.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -58,7 +59,7 @@ pub(super) async fn run(peers: Arc<Peers>) {
             let round = urls.iter().cycle().skip(first).take(count);
             rotation_offset += URLS_PER_ROUND;
             join_all(round.map(|url| query(&peers, url, &unreachable))).await;
-            next_round = Some(now + backoff);
+            next_round = Some(Instant::now() + backoff);
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
