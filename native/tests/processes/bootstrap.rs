@@ -6,6 +6,7 @@ mod turnover;
 
 use crate::common::members::{Learners, STABLE_TIMING, Voters, wait_for_members};
 use crate::common::{Cluster, wait_blocking};
+use crate::node_key::wait_for_keys;
 use raftwerk_launcher::Process;
 
 const SUCCESS: &str = "status: 0";
@@ -30,6 +31,9 @@ async fn three_voters(cluster: &Cluster, flags: &str) -> [Process; 3] {
     let nodes = [1, 2, 3].map(|n| start(cluster, n, flags));
     wait_for_members(cluster, 2, Voters(&[1, 2, 3]), Learners(&[])).await;
     cluster.expect_cli("put city Basel --endpoint @3", SUCCESS);
+    for n in 1..=3 {
+        wait_for_keys(&cluster.directory().join(format!("n{n}")), 3).await;
+    }
     nodes
 }
 

@@ -4,6 +4,7 @@ use super::membership::change;
 use crate::common::members::{Learners, TIMING, Voters, wait_for_members};
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::wait_for_unread;
+use crate::node_key::wait_for_keys;
 use raftwerk_wire::ids::NodeId;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
@@ -63,6 +64,9 @@ async fn concurrent_joiners_discover_each_other() {
 async fn cluster_reforms_after_all_addresses_change() {
     let mut cluster = grown_cluster().await;
     cluster.put_with_retry(1, "x", "1").await;
+    for id in 1..=3 {
+        wait_for_keys(&cluster.data(id), 3).await;
+    }
     for id in 1..=3 {
         cluster.kill(id);
         cluster.change_port(id);
