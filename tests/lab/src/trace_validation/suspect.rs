@@ -4,7 +4,7 @@
 use super::state::{State, last_matching_index, term_at};
 use super::{Rule, RuleResult, require};
 use raftwerk_core::trace::{Kind, ReadProof, TrustReason};
-use raftwerk_core::{Index, NodeId, Suspicion};
+use raftwerk_core::{Index, Members, NodeId, Suspicion};
 use std::sync::Arc;
 
 const FOUND_AT_START: Rule = Rule {
@@ -21,7 +21,8 @@ const TRUSTED: Rule = Rule {
     section: "FAST 2018",
 };
 const RESTARTS_REPLICATION: Rule = Rule {
-    text: "a leader restarts replication only with a peer whose log was corrupt",
+    text: "a leader restarts replication only with a peer whose log was corrupt, or that was once \
+           the only voter",
     section: "FAST 2018",
 };
 
@@ -79,7 +80,10 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
         Kind::PeerSuspect { peer, .. } => {
             let is_leader = state.leader_state_of(id).is_some();
             let corrupted = state.corrupted.contains(&peer);
-            require(is_leader && corrupted, RESTARTS_REPLICATION, || {
+            // A lagging sole voter reports a loss too: it cannot tell whether its disk was rolled back.
+            let is_alone = |members: &Members| members.voters == [peer] && !members.is_joint();
+            let may_lack_entries = corrupted || state.memberships.values().any(is_alone);
+            require(is_leader && may_lack_entries, RESTARTS_REPLICATION, || {
                 format!("{peer}")
             })?;
             state.node_mut(id).matched.remove(&peer);

@@ -105,5 +105,16 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
         started_election(log_id(Term(1), Index(3))),
         "only a voter campaigns",
     );
+    // S1 removes itself. From then on, S2 may report lost entries without any corruption.
+    let lacks_entries = Kind::PeerSuspect {
+        peer: NodeId(S2),
+        promised: Index(3),
+    };
+    let restart_rule = "a leader restarts replication only with";
+    trace.assert_rejects(S1, Term(1), lacks_entries.clone(), restart_rule);
+    let id = log_id(Term(1), Index(4));
+    trace.accept(S1, Term(1), appended_membership(id, Step::Direct));
+    trace.accept(S1, Term(1), membership_activated(id, voters(&[2])));
+    trace.accept(S1, Term(1), lacks_entries);
     trace.tested
 }
