@@ -76,7 +76,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             let suspect = state.node(id).suspect.is_some();
             require(suspect, ABSTAINS, || "the node is not suspect".to_string())
         }
-        // A leader learns that a peer has lost entries to corruption, so its matchIndex is void.
+        // A leader learns that a peer may have lost entries, so its matchIndex is void.
         Kind::PeerSuspect { peer, .. } => {
             let is_leader = state.leader_state_of(id).is_some();
             let corrupted = state.corrupted.contains(&peer);
