@@ -1,6 +1,7 @@
 //! The client side of a command: its connection flags, its runtime, and the requests and files that
 //! several families of commands share.
 
+pub mod backup_download;
 pub mod backup_file;
 pub mod connection;
 pub mod credentials;

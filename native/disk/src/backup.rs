@@ -57,6 +57,9 @@ pub const FORMAT: u16 = 2;
 /// First bytes of every backup.
 const MAGIC: [u8; 8] = *b"RWBACKUP";
 
+/// The magic and the format field of a backup in format 1.
+pub const FORMAT_1_START: [u8; 10] = *b"RWBACKUP\x01\0";
+
 /// The size of the magic, format and header length fields.
 const PREFIX_BYTES: usize = 14;
 

@@ -4,6 +4,7 @@ use crate::base::encoding::bytes;
 use crate::base::output::{Failure, Output};
 use crate::base::progress::Progress;
 use crate::client::ClientFlags;
+use crate::client::backup_download::BackupDownload;
 use crate::client::backup_file::omission_warning;
 use crate::client::endpoints::{Endpoints, invalid_response};
 use clap::Args;
@@ -67,9 +68,9 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
                            standard output, or specify a file";
             return Err(Failure::new("usage", message));
         }
-        let mut response = endpoints.open(&path).await?;
-        let warning = warning(omitted(&response)?);
-        let written_bytes = download(&mut response, &mut std::io::stdout().lock()).await?;
+        let backup = BackupDownload::open(endpoints, &path).await?;
+        let warning = warning(omitted(&backup.response)?);
+        let written_bytes = download(backup, &mut std::io::stdout().lock()).await?;
         let warning = warning.map_or(String::new(), |warning| format!("\n{warning}"));
         return Ok(Output {
             json: json!({ "bytes": written_bytes }),
@@ -115,8 +116,8 @@ pub async fn save(
     force: bool,
 ) -> Result<(BackupHeader, u64), Failure> {
     let partial = create_partial_file(file, force)?;
-    let mut response = endpoints.open(path).await?;
-    let bytes = download(&mut response, &mut &partial.file).await?;
+    let backup = BackupDownload::open(endpoints, path).await?;
+    let bytes = download(backup, &mut &partial.file).await?;
     let saved = partial.finish(force).map_err(|err| Failure {
         // After `NotSynced`, the file is complete and in place, but a crash may still lose it.
         outcome_unknown: matches!(err, SaveError::NotSynced(_)),
@@ -139,17 +140,17 @@ fn warning(omitted: u64) -> Option<String> {
     })
 }
 
-/// Copies the response body to `writer` and returns its size.
-async fn download(response: &mut ResponseStream, writer: &mut impl Write) -> Result<u64, Failure> {
-    let mut progress = Progress::new("backup", "bytes", response.length.unwrap_or_default());
+/// Copies the backup to `writer` and returns its size.
+async fn download(mut backup: BackupDownload, writer: &mut impl Write) -> Result<u64, Failure> {
+    let mut progress = Progress::new(
+        "backup",
+        "bytes",
+        backup.response.length.unwrap_or_default(),
+    );
     let mut written_bytes = 0;
     let failed =
         |message: String| Failure::new("backup", format!("{message}. No new backup was made"));
-    while let Some(chunk) = response
-        .next()
-        .await
-        .map_err(|err| failed(err.to_string()))?
-    {
+    while let Some(chunk) = backup.next().await.map_err(failed)? {
         let written = writer.write_all(&chunk);
         written.map_err(|err| failed(format!("cannot write the backup: {err}")))?;
         written_bytes += chunk.len() as u64;
@@ -176,4 +177,39 @@ pub fn create_partial_file(target: &Path, force: bool) -> Result<PartialBackup, 
         return Err(Failure::new("exists", message));
     }
     PartialBackup::create(target).map_err(|err| Failure::new("file", err.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::TcpListener;
+
+    /// Saves the backup of a mock node that sends `file`, one byte at a time.
+    async fn save_from_node(file: &'static [u8], target: &Path) -> Result<u64, Failure> {
+        let send = async move || {
+            let chunks = file.chunks(1).map(Ok::<_, std::io::Error>);
+            axum::body::Body::from_stream(futures_util::stream::iter(chunks))
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let node = axum::Router::new().fallback(send);
+        tokio::spawn(axum::serve(listener, node).into_future());
+        let endpoints = Endpoints::new(&[url], /* seconds */ 60).unwrap();
+        let saved = save(&endpoints, "/v1/backup", target, /* force */ false).await;
+        saved.map(|(_, bytes)| bytes)
+    }
+
+    #[tokio::test]
+    async fn backup_without_users_and_leases_is_not_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        let target = dir.path().join("backup");
+        let format_1 = include_bytes!("../../../tests/released/e3c4c09/unsharded.backup");
+        let failure = save_from_node(format_1, &target).await.unwrap_err();
+        assert!(failure.detail.contains("older than 0.11.0"), "{failure:?}");
+        assert!(!target.exists());
+
+        let format_2 = include_bytes!("../../../tests/released/0.11.0/unsharded.backup");
+        let bytes = save_from_node(format_2, &target).await.unwrap();
+        assert_eq!(bytes, format_2.len() as u64);
+    }
 }

@@ -1,6 +1,7 @@
 //! Reads the leases of the other groups, so that a restored range can be linked with them.
 
 use crate::base::output::{Failure, print_stderr};
+use crate::client::backup_download::BackupDownload;
 use crate::client::endpoints::Endpoints;
 use crate::client::ranges::with_range;
 use raftwerk_disk::backup::Reader;
@@ -26,12 +27,12 @@ pub async fn shared_in(endpoints: &Endpoints, name: &str) -> Vec<Lease> {
 /// retried each time the buffer doubles, to keep the total work linear.
 async fn leases_in(endpoints: &Endpoints, name: &str) -> Result<Vec<Lease>, Failure> {
     let endpoints = with_range(endpoints, name)?;
-    let mut response = endpoints.open("/v1/backup?read=stale").await?;
+    let mut backup = BackupDownload::open(&endpoints, "/v1/backup?read=stale").await?;
     let mut buffer = Vec::new();
     let mut parsed_len = 0;
     loop {
-        let chunk = response.next().await;
-        let chunk = chunk.map_err(|err| Failure::new("backup", err.to_string()))?;
+        let chunk = backup.next().await;
+        let chunk = chunk.map_err(|message| Failure::new("backup", message))?;
         buffer.extend_from_slice(chunk.as_deref().unwrap_or_default());
         if chunk.is_some() && buffer.len() < 2 * parsed_len {
             continue;

@@ -10,6 +10,7 @@
 use crate::base::encoding;
 use crate::base::output::{Failure, Output};
 use crate::base::progress::Progress;
+use crate::client::backup_download::BackupDownload;
 use crate::client::backup_file::BackupFile;
 use crate::client::endpoints::{Endpoints, parse_json};
 use crate::client::ranges::{fetch_ranges, with_range};
@@ -18,7 +19,6 @@ use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_disk::backup::{BackupError, Reader};
 use raftwerk_kv::{MAX_KEY_BYTES, Payload};
-use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::encoding::percent_encode;
 use raftwerk_wire::metrics::pluralize;
 use raftwerk_wire::problem::ErrorKind;
@@ -190,7 +190,7 @@ async fn compare_all(
 ) -> Result<Plan, Failure> {
     let path = format!("/v1/backup?prefix={}", percent_encode(key_prefix));
     if endpoints.range().is_some() {
-        let current = endpoints.open(&path).await?;
+        let current = BackupDownload::open(endpoints, &path).await?;
         return compare(current, file, key_prefix, /* owns */ |_| true).await;
     }
     let map = fetch_ranges(endpoints).await?.map;
@@ -200,7 +200,8 @@ async fn compare_all(
         let map = map.clone();
         let name = name.to_string();
         let owns = move |key: &[u8]| map.range_of(key).map_or(MAIN, |range| &range.name) == name;
-        let mut range_plan = compare(endpoints.open(&path).await?, file, key_prefix, owns).await?;
+        let current = BackupDownload::open(&endpoints, &path).await?;
+        let mut range_plan = compare(current, file, key_prefix, owns).await?;
         // This range's plan skips the keys of other ranges, so take their actions from the earlier
         // plans.
         for (action, earlier) in range_plan.actions.iter_mut().zip(combined.actions) {
@@ -224,7 +225,7 @@ async fn compare_all(
 /// Compares the file with a streamed backup of one group's current keys. `owns` says which keys
 /// belong to that group.
 async fn compare(
-    mut current: ResponseStream,
+    mut current: BackupDownload,
     file: &BackupFile,
     key_prefix: &Arc<[u8]>,
     owns: impl Fn(&[u8]) -> bool + Send + 'static,
@@ -255,7 +256,7 @@ async fn compare(
     let planned = work.await.map_err(join_failure)?;
     let message = match (planned, stream_error) {
         (Ok(plan), None) => return Ok(plan),
-        (_, Some(message)) => message.to_string(),
+        (_, Some(message)) => message,
         (Err(message), None) => message.to_string(),
     };
     let message =
