@@ -1,6 +1,7 @@
 //! The value of a listen flag: a URL, an address, a name or only a port.
 
 use super::ListenUrl;
+use raftwerk_net::client::connect::ConnectError;
 use rustix::io::Errno;
 use std::fmt::{self, Display, Formatter};
 use std::io;
@@ -75,7 +76,7 @@ impl Listen {
     pub fn resolve(mut self, flag: &str) -> Result<Listen, String> {
         if self.resolved.is_empty() {
             let found = self.look_up();
-            self.resolved = found.map_err(|err| format!("{flag} {self}: {err}; {SYNTAX_HINT}"))?;
+            self.resolved = found.map_err(|err| format!("{flag} {self}: {err}"))?;
         }
         Ok(self)
     }
@@ -135,7 +136,11 @@ impl Listen {
     /// Returns at least one address. Local ones come first, and among those IPv4, because most clients
     /// try it first.
     fn look_up(&self) -> io::Result<Vec<SocketAddr>> {
-        let found = self.usable(self.address.to_socket_addrs()?.collect());
+        let found = self.address.to_socket_addrs().map_err(|err| {
+            let (host, _) = self.address.rsplit_once(':').expect("the port was parsed");
+            io::Error::other(ConnectError::Lookup(host.to_string(), err.into()))
+        })?;
+        let found = self.usable(found.collect());
         let found = found
             .into_iter()
             .map(|address| supported(address, || try_bind(address)));
@@ -249,6 +254,13 @@ mod tests {
             assert_eq!(usable("pi1:5"), []);
             assert_eq!(usable(address), found);
         }
+    }
+
+    /// That error explains a `.local` name. The null byte fails the lookup without a DNS query.
+    #[test]
+    fn failed_lookup_is_reported_like_that_of_a_connection() {
+        let message = listen("pi\0.local:5").unwrap_err();
+        assert!(message.contains("cannot resolve pi\0.local: "), "{message}");
     }
 
     #[test]
