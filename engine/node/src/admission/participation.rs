@@ -267,7 +267,11 @@ impl Admission {
     /// Returns true if the node now stops, as after a data loss report.
     pub(crate) fn on_meeting(&mut self, now: Time, meeting: &Meeting, tenure: &Tenure) -> bool {
         self.rivals.on_meeting(now, meeting, &self.origin, tenure);
-        self.verdicts().yielded_to.is_some() && self.reporters.insert(RIVAL)
+        if self.verdicts().yielded_to.is_none() {
+            return false;
+        }
+        // The node has yielded to another cluster. It stops only the first time.
+        self.reporters.insert(RIVAL)
     }
 
     /// What the node has decided about other clusters. Persist it after the data loss reporters.
