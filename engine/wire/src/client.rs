@@ -36,7 +36,7 @@ pub const HEADER_FORWARDED: &str = "raftwerk-forwarded";
 /// Without TLS, proves that a node has forwarded or relayed a request.
 pub const HEADER_PROOF: &str = "raftwerk-proof";
 /// As the `Accept` header of a list: a value that is not valid text is sent only in base64. Unlike
-/// a `Raftwerk-` header, this needs no CORS preflight, and 0.10.0 ignores it.
+/// a `Raftwerk-` header, this needs no CORS preflight.
 pub const JSON_WITH_BASE64: &str = "application/json; binary=base64";
 
 /// Read consistency, selected with `?read=`.

@@ -1,7 +1,7 @@
 //! Problems whose sentence depends on its reader, or on what other nodes report.
 //!
-//! No code searches or edits a message. A problem without a cause, such as any from release 0.10.0,
-//! is shown as its node has worded it.
+//! No code searches or edits a message. A problem without a known cause is shown as its node has
+//! worded it.
 
 use super::failing_writes::{self, Obstacle};
 use super::{HealthProblem, Severity};

@@ -176,7 +176,7 @@ mod tests {
         );
     }
 
-    /// Release 0.10.0 sends no cause, and a later one may send an unknown cause.
+    /// A problem may have no cause, and a later release may send an unknown one.
     #[test]
     fn message_of_another_release_is_shown_unchanged() {
         for cause in ["", r#","cause":{"type":"later","nodes":[3]}"#] {
