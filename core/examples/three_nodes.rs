@@ -19,6 +19,7 @@ use raftwerk_core::{
     ClusterId, Config, Durable, EntryBody, Members, Message, NodeId, Outcome, Output, Raft, Span,
     Ticket, Time,
 };
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
@@ -175,7 +176,7 @@ impl Cluster {
         proposed.expect("the node leads");
         let outcome =
             self.wait_for(|cluster| cluster.nodes[&leader].outcomes.get(&ticket).copied());
-        assert!(matches!(outcome, Outcome::Committed(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Committed(_));
         let balance = self.nodes[&leader].account.balance;
         println!("{amount:+} is committed; the balance is {balance}");
     }

@@ -33,6 +33,7 @@
 //!
 //! ```
 //! use raftwerk_core::*;
+//! use std::assert_matches;
 //! use std::hash::{BuildHasher, RandomState};
 //!
 //! struct Node {
@@ -113,7 +114,7 @@
 //!
 //! nodes[0].raft.propose(now, Ticket(1), [5].into())?;
 //! run(&mut nodes, now);
-//! assert!(matches!(nodes[0].outcomes[..], [(Ticket(1), Outcome::Committed(_))]));
+//! assert_matches!(nodes[0].outcomes[..], [(Ticket(1), Outcome::Committed(_))]);
 //! assert!(nodes.iter().all(|node| node.counter == 5));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

@@ -24,7 +24,7 @@ const WORKLOADS: [&str; 4] = [
     "--requests=5000 --clients=1 --reads=50",
 ];
 
-const STOP_TIMEOUT: Duration = Duration::from_secs(120);
+const STOP_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The variables that replace a target's own compiler flags, in Cargo's order of precedence.
 const OVERRIDES: [&str; 2] = ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"];

@@ -121,7 +121,7 @@ pub const HTTP2_UNREAD_BYTES_SHARED: usize = 64 << 20;
 pub const HTTP2_BUFFER_BYTES: usize = 64 << 10;
 
 /// How often the server pings an HTTP/2 client, to detect a dead connection.
-pub const HTTP2_PING_INTERVAL: Duration = Duration::from_secs(120);
+pub const HTTP2_PING_INTERVAL: Duration = Duration::from_mins(2);
 
 /// How often it does so while the connection's share is used up, to detect a stalled one.
 pub const HTTP2_PROBE_INTERVAL: Duration = Duration::from_secs(1);

@@ -94,7 +94,7 @@ mod tests {
     fn connector() -> (Connector<()>, PeerUrl) {
         let connector = Connector {
             short_timeout: SHORT,
-            long_timeout: Duration::from_secs(600),
+            long_timeout: Duration::from_mins(10),
             long_attempts: BTreeMap::new(),
         };
         (connector, PeerUrl::parse("http://127.0.0.1:1").unwrap())

@@ -30,7 +30,7 @@ impl Port {
     /// Reserves a port above those of [`Port::for_node`], and waits while another test run has it.
     pub(crate) fn fixed(number: u16) -> Port {
         assert!(number >= FIRST_NODE_PORT + NODE_PORTS);
-        let deadline = Instant::now() + Duration::from_secs(120);
+        let deadline = Instant::now() + Duration::from_mins(2);
         loop {
             if let Some(port) = Port::claim(number) {
                 return port;

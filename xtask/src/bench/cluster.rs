@@ -237,7 +237,7 @@ impl Cluster {
         let id = index as u64 + 1;
         #[cfg(unix)]
         self.nodes.signal(id, raftwerk_launcher::Signal::TERM);
-        let deadline = Instant::now() + Duration::from_secs(120);
+        let deadline = Instant::now() + Duration::from_mins(2);
         let pause = || {
             sleep(Duration::from_millis(20));
             ensure!(Instant::now() < deadline, "node {id} has not restarted");

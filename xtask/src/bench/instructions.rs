@@ -115,7 +115,7 @@ fn start(servers: &Servers, system: System) -> Result<Nodes> {
         for id in nodes.ids() {
             nodes.process(id).ensure_running()?;
         }
-        ensure!(started.elapsed() < Duration::from_secs(120), "{error}");
+        ensure!(started.elapsed() < Duration::from_mins(2), "{error}");
         sleep(Duration::from_millis(100));
     }
     Ok(nodes)

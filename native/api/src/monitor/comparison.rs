@@ -30,7 +30,7 @@ const PAUSE_FACTOR: u32 = 100;
 /// The multiple while a problem is reported, so that a repair is noticed soon.
 const RECHECK_FACTOR: u32 = 5;
 const MIN_PAUSE: Duration = Duration::from_secs(10);
-const MAX_PAUSE: Duration = Duration::from_secs(3_600);
+const MAX_PAUSE: Duration = Duration::from_hours(1);
 
 /// All replicas must hash the same log index, so the leader picks one that the log will reach after
 /// this long at the current write rate. Each retry uses the next, longer time.
@@ -41,7 +41,7 @@ const LEAD_TIMES: [Duration; 3] = [
 ];
 
 /// How long the leader waits for a connected replica's digest.
-const DIGEST_TIMEOUT: Duration = Duration::from_secs(600);
+const DIGEST_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// How often a leader checks whether its own replica has diverged.
 const STEP_DOWN_INTERVAL: Duration = Duration::from_secs(1);

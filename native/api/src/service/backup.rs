@@ -40,13 +40,13 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, timeout};
 
 /// The maximum duration of a download, if another backup is waiting or memory is high.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// How long a backup waits for a stalled one to release its permit.
 const PERMIT_WAIT: Duration = Duration::from_secs(1);
 
 /// The longest wait for other backups to finish.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
+const QUEUE_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The number of chunks buffered for the client.
 const QUEUED_CHUNKS: usize = 4;

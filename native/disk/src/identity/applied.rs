@@ -53,16 +53,16 @@ pub fn decode(bytes: &[u8]) -> Applied {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     // A record is the same line twice. It is valid only if encoding it again gives both lines.
-    let record = |pair: &[&str]| {
+    let record = |pair @ [line, _]: &[&str; 2]| {
         // Each number follows its label: "term T index I", then "group G" except for `main`.
-        let mut words = pair[0].split_whitespace();
+        let mut words = line.split_whitespace();
         let term = words.nth(1)?.parse().ok()?;
         let index = words.nth(1)?.parse().ok()?;
         let group = words.nth(1).map_or(Ok(MAIN), str::parse).ok()?;
         let applied = LogId::new(term, index);
         (pair.concat() == encode(group, applied)).then_some((group, applied))
     };
-    lines.windows(2).filter_map(record).collect()
+    lines.array_windows().filter_map(record).collect()
 }
 
 /// Reads the file, which may be missing.
@@ -94,8 +94,8 @@ pub(crate) fn read_progress(path: &Path) -> BTreeMap<GroupId, ReplicaProgress> {
     let bytes = std::fs::read(path).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let lines = Vec::from_iter(text.split_inclusive('\n'));
-    let record = |pair: &[&str]| {
-        let mut numbers = pair[0].split_whitespace().skip(1).step_by(2);
+    let record = |pair @ [line, _]: &[&str; 2]| {
+        let mut numbers = line.split_whitespace().skip(1).step_by(2);
         let group = numbers.next()?.parse().ok()?;
         let progress = ReplicaProgress {
             replica: ReplicaId(numbers.next()?.parse().ok()?),
@@ -113,7 +113,11 @@ pub(crate) fn read_progress(path: &Path) -> BTreeMap<GroupId, ReplicaProgress> {
             },
         )
     });
-    lines.windows(2).filter_map(record).chain(main).collect()
+    lines
+        .array_windows()
+        .filter_map(record)
+        .chain(main)
+        .collect()
 }
 
 /// Adds records to the file in a data directory that no node is using.

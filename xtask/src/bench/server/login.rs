@@ -20,7 +20,7 @@ const BUSY_THREADS: usize = 3;
 const USERS: [&str; 3] = ["root", "second", "third"];
 
 /// Long enough for an unoptimized build to hash a password.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Reports the median login time. It needs a new single-node cluster, which it pins to one core.
 pub fn measure(cluster: &Cluster) -> Result<Value> {

@@ -17,7 +17,7 @@ use crate::bench::cluster::{
 };
 
 /// The maximum wait for a node.
-pub const TIMEOUT: Duration = Duration::from_secs(600);
+pub const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The number of clients that fill the store, and the keys per transaction.
 const FILL_CLIENTS: u64 = 8;

@@ -35,7 +35,7 @@ const MAX_RETRY_SECONDS: u64 = 60;
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Another node's partial file is abandoned after this long without a write.
-const ABANDONED_AFTER: Duration = Duration::from_secs(3_600);
+const ABANDONED_AFTER: Duration = Duration::from_hours(1);
 
 /// Where and how often a node writes backups.
 #[derive(Clone, Debug, PartialEq, Eq)]

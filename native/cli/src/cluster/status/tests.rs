@@ -291,7 +291,7 @@ async fn checks_node_2(endpoint_ids: &[usize], delay: Duration, connected: &[boo
 #[tokio::test]
 async fn distant_member_is_awaited_while_a_peer_is_connected_to_it() {
     let far = Duration::from_secs(3);
-    let never = Duration::from_secs(3_600);
+    let never = Duration::from_hours(1);
     let checked = tokio::join!(
         checks_node_2(&[1], far, &[true]),
         checks_node_2(&[1, 2], far, &[true]),

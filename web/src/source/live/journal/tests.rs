@@ -261,7 +261,8 @@ impl Page {
             headline.title == Health::NoLeader.name()
         );
         if header == Health::Healthy {
-            assert!(matches!(phase, Phase::Led { .. }) && headline.remedy.is_empty());
+            assert_matches!(phase, Phase::Led { .. });
+            assert!(headline.remedy.is_empty());
             assert!(
                 labels.values().all(|label| label.status.is_none()),
                 "{labels:?}"
