@@ -148,16 +148,22 @@ async fn download(mut backup: BackupDownload, writer: &mut impl Write) -> Result
         backup.response.length.unwrap_or_default(),
     );
     let mut written_bytes = 0;
-    let failed =
-        |message: String| Failure::new("backup", format!("{message}. No new backup was made"));
+    let failed = |failure: Failure| Failure {
+        detail: format!("{}. No new backup was made", failure.detail),
+        ..failure
+    };
+    let not_written = |err| {
+        failed(Failure::new(
+            "backup",
+            format!("cannot write the backup: {err}"),
+        ))
+    };
     while let Some(chunk) = backup.next().await.map_err(failed)? {
-        let written = writer.write_all(&chunk);
-        written.map_err(|err| failed(format!("cannot write the backup: {err}")))?;
+        writer.write_all(&chunk).map_err(not_written)?;
         written_bytes += chunk.len() as u64;
         progress.update(written_bytes);
     }
-    let flushed = writer.flush();
-    flushed.map_err(|err| failed(format!("cannot write the backup: {err}")))?;
+    writer.flush().map_err(not_written)?;
     Ok(written_bytes)
 }
 
@@ -182,34 +188,20 @@ pub fn create_partial_file(target: &Path, force: bool) -> Result<PartialBackup, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::net::TcpListener;
-
-    /// Saves the backup of a mock node that sends `file`, one byte at a time.
-    async fn save_from_node(file: &'static [u8], target: &Path) -> Result<u64, Failure> {
-        let send = async move || {
-            let chunks = file.chunks(1).map(Ok::<_, std::io::Error>);
-            axum::body::Body::from_stream(futures_util::stream::iter(chunks))
-        };
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let node = axum::Router::new().fallback(send);
-        tokio::spawn(axum::serve(listener, node).into_future());
-        let endpoints = Endpoints::new(&[url], /* seconds */ 60).unwrap();
-        let saved = save(&endpoints, "/v1/backup", target, /* force */ false).await;
-        saved.map(|(_, bytes)| bytes)
-    }
+    use crate::client::backup_download::mock::{FORMAT_1, FORMAT_2, node_with};
 
     #[tokio::test]
     async fn backup_without_users_and_leases_is_not_saved() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("backup");
-        let format_1 = include_bytes!("../../../tests/released/e3c4c09/unsharded.backup");
-        let failure = save_from_node(format_1, &target).await.unwrap_err();
+        let save_from = async |file| {
+            let (_, endpoints) = node_with(file).await;
+            save(&endpoints, "/v1/backup", &target, /* force */ false).await
+        };
+        let failure = save_from(FORMAT_1).await.unwrap_err();
         assert!(failure.detail.contains("older than 0.11.0"), "{failure:?}");
         assert!(!target.exists());
-
-        let format_2 = include_bytes!("../../../tests/released/0.11.0/unsharded.backup");
-        let bytes = save_from_node(format_2, &target).await.unwrap();
-        assert_eq!(bytes, format_2.len() as u64);
+        let (_, bytes) = save_from(FORMAT_2).await.unwrap();
+        assert_eq!(bytes, FORMAT_2.len() as u64);
     }
 }

@@ -256,7 +256,7 @@ mod tests {
         }
     }
 
-    /// That error explains a `.local` name. The null byte fails the lookup without a DNS query.
+    /// A connection's error explains a `.local` name. The null byte fails without a DNS query.
     #[test]
     fn failed_lookup_is_reported_like_that_of_a_connection() {
         let message = listen("pi\0.local:5").unwrap_err();

@@ -7,6 +7,7 @@ use super::list::fetch_metrics;
 use super::{fetch_ranges, with_range};
 use crate::base::output::{Failure, Output, print_stderr, warn};
 use crate::client::ClientFlags;
+use crate::client::backup_download::OLD_NODE;
 use crate::client::backup_file::{BackupFile, Kind};
 use crate::client::endpoints::{Endpoints, RETRY_DELAY, parse_json};
 use crate::stores::backup::{create_partial_file, save};
@@ -266,7 +267,7 @@ impl Driver for Recovery<'_> {
     /// range being recovered. If keys were migrating into that range, a separate call passes the
     /// migration to download the replica of its source range, which still has those keys.
     ///
-    /// The inner error means that the node did not supply the replica. The outer error is local.
+    /// The inner error means that the node did not supply the replica. The outer error ends the recovery.
     async fn save(
         &mut self,
         node: NodeId,
@@ -275,19 +276,19 @@ impl Driver for Recovery<'_> {
         let url = self.url(node);
         let Some(migration) = incoming_migration else {
             let file = file_for(&self.range.name, node, self.flags)?;
-            return Ok(save_replica(
+            return save_replica(
                 &self.range_endpoints,
                 (node, url),
                 /* query */ "",
                 file,
             )
-            .await);
+            .await;
         };
         let source_name = self.view.map.name_of(migration.source);
         let file = file_for(source_name, node, self.flags)?;
         // `hand_over` is the API's name for a key migration.
         let query = format!("&hand_over={}", migration.id);
-        let saved = save_replica(self.endpoints, (node, url), &query, file).await;
+        let saved = save_replica(self.endpoints, (node, url), &query, file).await?;
         match &saved {
             // Before a migration copies its keys, the source range seals them, which makes them
             // read-only. A backup that was taken after that point has their final values.
@@ -442,7 +443,7 @@ async fn save_replica(
     (node, url): (NodeId, &str),
     query: &str,
     file: PathBuf,
-) -> Saved<PathBuf> {
+) -> Result<Saved<PathBuf>, Failure> {
     let path = format!("/v1/backup?read=stale&uncommitted=true{query}");
     let overwrite = false;
     let at_node = endpoints.only(url, endpoints.timeout());
@@ -453,19 +454,22 @@ async fn save_replica(
         }
         saved => saved,
     };
-    let (header, _) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
+    let header = match saved {
+        Ok((header, _)) => header,
+        // The replica is intact, so `--accept-loss` must not discard it.
+        Err(failure) if failure.kind == OLD_NODE => return Err(failure),
+        Err(failure) => return Ok(Err(ReplicaUnavailable(failure.detail))),
+    };
     if header.node != node {
         // Remove the file, because its name has the wrong node ID.
         let _ = std::fs::remove_file(file);
-        return Err(ReplicaUnavailable(format!(
-            "the response came from node {}",
-            header.node
-        )));
+        let reason = format!("the response came from node {}", header.node);
+        return Ok(Err(ReplicaUnavailable(reason)));
     }
     let keys = pluralize(header.keys, "key");
     let file_name = file.display();
     print_stderr(&format!("Saved {keys} of node {node} to {file_name}."));
-    Ok((header, file))
+    Ok(Ok((header, file)))
 }
 
 async fn status(endpoints: &Endpoints) -> Result<Status, Failure> {
@@ -543,4 +547,19 @@ fn unreadable(err: &BackupError) -> Failure {
 
 fn rejected(message: String) -> Failure {
     Failure::new("not_possible", format!("{message}. Nothing was changed"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::backup_download::mock::{FORMAT_1, node_with};
+
+    #[tokio::test]
+    async fn replica_of_an_old_node_does_not_count_as_lost() {
+        let dir = tempfile::tempdir().unwrap();
+        let (url, endpoints) = node_with(FORMAT_1).await;
+        let file = dir.path().join("replica");
+        let saved = save_replica(&endpoints, (NodeId(1), &url), /* query */ "", file).await;
+        assert!(saved.is_err_and(|failure| failure.kind == OLD_NODE));
+    }
 }

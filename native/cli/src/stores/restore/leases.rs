@@ -31,8 +31,7 @@ async fn leases_in(endpoints: &Endpoints, name: &str) -> Result<Vec<Lease>, Fail
     let mut buffer = Vec::new();
     let mut parsed_len = 0;
     loop {
-        let chunk = backup.next().await;
-        let chunk = chunk.map_err(|message| Failure::new("backup", message))?;
+        let chunk = backup.next().await?;
         buffer.extend_from_slice(chunk.as_deref().unwrap_or_default());
         if chunk.is_some() && buffer.len() < 2 * parsed_len {
             continue;

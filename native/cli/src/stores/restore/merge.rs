@@ -245,7 +245,7 @@ async fn compare(
         let chunk = match current.next().await {
             Ok(Some(chunk)) => chunk,
             Ok(None) => break None,
-            Err(message) => break Some(message),
+            Err(failure) => break Some(failure.detail),
         };
         // The comparison ends early only with an error, which is reported below.
         if sender.send(chunk).await.is_err() {
